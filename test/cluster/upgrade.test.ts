@@ -14,6 +14,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
 import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testCsr } from '../ca/support.ts';
+import { untilActive } from '../support/active-key.ts';
 import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
 import { bzzzPath, Cluster, run, runInProcess, type TestNode, until } from '../support/cluster.ts';
 import { haveVoters } from '../support/election.ts';
@@ -631,10 +632,7 @@ describe.skipIf(missing !== undefined)(
       [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
       const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
       ({ publicKey } = await a.post<KeyView>('/v1/keys', key));
-      for (const node of cluster.nodes)
-        await expect
-          .poll(() => node.get('/v1/keys/release'), POLL)
-          .toMatchObject({ status: 'active' });
+      await untilActive(cluster.nodes, 'release');
       await a.post('/v1/records/put', { address, bytes: '07', encoding: 'hex', ack: 'quorum' });
       spare = await invite(a);
     });
