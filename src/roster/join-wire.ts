@@ -74,7 +74,7 @@ export interface JoinRequest extends OpenedToken {
   readonly hardened?: boolean;
   /** The peer's line of the recovery list, for an owner who approves a host replacement. */
   readonly recovery?: RecoveryKeyText;
-  /** Sent only to a hardened cluster, whose endorsers check them. */
+  /** The endorsers check them. */
   readonly anchors?: Anchors;
 }
 

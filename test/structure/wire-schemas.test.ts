@@ -58,6 +58,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   'stays on the disk of its host': [
     'src/access/replication/store.ts',
     'src/roster/endorsements.ts approvalsCodec',
+    'src/roster/invitation-approvals.ts',
     'src/dht/blocks/store.ts',
     'src/election/evidence.ts',
     'src/election/term-fence.ts',

@@ -16,7 +16,7 @@ import { commaList } from '../terminal/input.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { type DepartureFlags, FORCE, warnOfLoss, withHandover } from './departure.ts';
 import { removePrompt, witnessedRemovePrompt } from './prompts.ts';
-import { type ReplaceOptions, refuseLogin, replace } from './replace.ts';
+import { type ReplaceOptions, replace } from './replace.ts';
 import {
   approve,
   approvedInvitationLine,
@@ -81,19 +81,6 @@ async function roster(context: Context): Promise<void> {
     context.inform(visible(source + approvedInvitationLine(one)));
 }
 
-/**
- * Whether the command must go to several hosts. The link decides if it can, because a serving host
- * that denied the hardening would get the request alone, and could report a change that it never made.
- */
-async function isAdministering(client: ControlClient): Promise<boolean> {
-  if (client.login === undefined) return false;
-  if (client.login.link.hardened === true) return true;
-  const { bestEffortRead } = await import('../terminal/remote.ts');
-  const isHardened = async (host: ControlClient): Promise<boolean> =>
-    (await host.invoke('GET /v1/roster')).hardened === true;
-  return (await bestEffortRead(client, isHardened)).responses.includes(true);
-}
-
 async function removeAsAdministrator(
   context: Context,
   who: string,
@@ -115,8 +102,7 @@ async function removeAsAdministrator(
 async function remove(context: Context, peer: string, flags: DepartureFlags): Promise<void> {
   const { yes, force } = flags;
   const client = await context.client({ waitForStart: true });
-  if (await isAdministering(client)) return removeAsAdministrator(context, peer, flags);
-  refuseLogin(client, 'removing a host');
+  if (client.login) return removeAsAdministrator(context, peer, flags);
   await confirmLoss(context, yes, () => removePrompt(client, peer, force));
   const done = await withHandover(context, (call) =>
     client.invoke('POST /v1/roster/remove', { ...call, json: { peer, ...(force && { force }) } }),
@@ -141,7 +127,7 @@ async function changeVote(
   peer: string,
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const done = (await isAdministering(client))
+  const done = client.login
     ? await changeAsAdministrator(context, verb, peer)
     : await client.invoke(`POST /v1/roster/${verb}`, { json: { peer } });
   context.result(done, (d) => fields([[`${verb}d at epoch`, d.epoch]]));

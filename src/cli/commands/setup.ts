@@ -377,7 +377,6 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
       `to approve all its hosts at once, run on another persistent host: sudo bzzz invite approve ${id} --from INVITER ${same.join(' ')}`,
     );
   }
-  // An older daemon that is still running after an upgrade returns no id.
   if (id !== undefined)
     context.inform(`to revoke the invitation, run: bzzz invite revoke ${id.slice(0, 16)}`);
 }
