@@ -60,11 +60,11 @@ it.for([
   expect(code, output).toBe(0);
 });
 
-it('signs again after the operators resolve a fork from two concurrent reshares', async () => {
+it('does not fork a key if operators ask for two reshares at once', async () => {
   const flags = ['--ecdsa', '--seeds', '1', '--from', '1435468039', '--trace'];
   const { code, output } = await simulate('sessions', flags);
   expect(code, output.slice(-2_000)).toBe(0);
-  expect(output).toMatch(/key resolve --with h\d: done.*-> signature of \S+ by h\d: [0-9a-f]{16}/s);
+  expect(output).not.toContain('key resolve');
 });
 
 it('produces the same trace for the same seed', async () => {

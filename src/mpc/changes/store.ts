@@ -122,6 +122,11 @@ export class ChangeStore {
     return this.#own.get(keyId);
   }
 
+  /** The keys that have an {@link ownConsent}. */
+  get consentedKeys(): readonly KeyId[] {
+    return [...this.#own.keys()];
+  }
+
   async dropOwnConsent(keyId: KeyId): Promise<void> {
     if (this.#own.delete(keyId)) await this.#deps.kv.del(OWN + keyId, { retry: true });
   }

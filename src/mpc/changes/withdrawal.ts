@@ -58,7 +58,7 @@ export async function confirmWithdrawal(
   { keyring, direct, roster, compare, nameOf = String }: WithdrawalDeps,
 ): Promise<void> {
   const { keyId, body } = change;
-  const { key, configHash } = keyring.get(keyId);
+  const { key, configHash, reshareEpoch } = keyring.get(keyId);
   // A host ignores the denial of a change that it does not know, so the consent comes with it.
   const message = encodeChanges([
     { body, consents: [consent.envelope], denials: [denial.envelope] },
@@ -74,7 +74,11 @@ export async function confirmWithdrawal(
   if (keyring.get(keyId).configHash !== configHash) return;
 
   const { members } = roster();
-  const holders = persistentHolders(key).filter((peer) => peer !== consent.by && members.has(peer));
+  // Once this host has signed the outcome of a reshare, a new holder can complete it alone.
+  const next = reshareEpoch === null ? [] : persistentHolders(change.terms ?? key);
+  const holders = [...new Set([...persistentHolders(key), ...next])].filter(
+    (peer) => peer !== consent.by && members.has(peer),
+  );
   const names = (peers: readonly PeerId[]): string => joinNames(peers.map((peer) => nameOf(peer)));
   const applied = holders.filter((peer) => reports.get(peer) === configHashAfter(change));
   if (applied.length > 0) {

@@ -112,7 +112,7 @@ function guards({ keys, accessList }: ChecklistFacts): Note | undefined {
     id: 'key-unguarded',
     ...(accessList && { level: 'warning' }),
     text: `${keysAre(unguarded)} not guarded, so a host needs no user's consent to use ${unguarded.length === 1 ? 'it' : 'them'}`,
-    remedy: `give its users permission, then run \`sudo bzzz key rules ${argumentFor(unguarded)} --guard\` on a threshold of the key's holders`,
+    remedy: `give its users permission, then run \`sudo bzzz key rules ${argumentFor(unguarded)} --guard\` on enough of the key's holders`,
   };
 }
 

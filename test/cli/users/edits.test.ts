@@ -61,6 +61,10 @@ describe('adding and editing users', () => {
     await ada.run(editUser('old', { add: { allow: [['release', 'eth-message']] } }));
     expect(rulesOf('old')).toEqual(['raw', 'eth-message:path=m']);
 
+    const target = { deps: ada, clusterId: CLUSTER, past: [attic.head] };
+    const { list } = await fileInstallation(target, formatYaml(attic.head.list), 'team.yaml');
+    expect(findUser(list.list, 'old')?.allow).toContainEqual(['release', 'raw']);
+
     for (const _ of [1, 2]) await ada.run(addUser(user('cy', { allow: [['release', 'raw']] })));
     expect(rulesOf('cy')).toEqual(['raw:path=m']);
   });

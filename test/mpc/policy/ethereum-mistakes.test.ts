@@ -7,6 +7,7 @@ import type { EcdsaHash } from '../../../src/formats/types.ts';
 import { explainRefusal } from '../../../src/mpc/policy/ethereum-mistakes.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { checkMessage } from '../../../src/mpc/policy/policy.ts';
+import { isPrivate } from '../../../src/mpc/policy/private-results.ts';
 import { key, members, request, transfer, typedMessage } from '../../formats/ethereum-requests.ts';
 
 const tx = transfer();
@@ -95,4 +96,16 @@ it.each<readonly [string, EcdsaHash]>([
   ['', 'keccak256'],
 ])('the text %j with %s is no near miss', (text, hash) => {
   expect(findNearMiss({ message: Buffer.from(text) }, hash)).toBeUndefined();
+});
+
+it.each([
+  ['typed data without its JSON', `0x1901${'ab'.repeat(64)}`, true],
+  [
+    'a text that is a bare hash',
+    `0x19${Buffer.from('Ethereum Signed Message:\n32').toString('hex')}${'ab'.repeat(32)}`,
+    true,
+  ],
+  ['a malformed transaction', '0x02ff', false],
+] as const)('decides by its prefix whether %s is a credential', (_, message, expected) => {
+  expect(isPrivate({ ...request(message, 'keccak256'), key: key as never })).toBe(expected);
 });

@@ -207,6 +207,17 @@ describe('two changes to one configuration', () => {
     },
   );
 
+  it('do not wait for a holder that went offline after it confirmed the withdrawal', async () => {
+    const [a, b, c] = await start();
+    const hasRow = () => [...b.disk.keys()].some((row) => row.includes('consent/'));
+    const first = await propose(b, 10, [a, c]);
+    expect(hasRow()).toBe(true);
+    await b.party.sessions.deny(first, '');
+    await until('the withdrawal is complete', () => !hasRow());
+    await cluster.kill(c);
+    await propose(b, 20, [a]);
+  });
+
   it('do not revive a withdrawn consent if the first is proposed again', async () => {
     const [a, b, c] = await start();
     const first = await propose(b, 10, [a, c]);

@@ -157,9 +157,11 @@ describe('a holder that withholds its statement', () => {
     for (const { party } of [a, b, faulty]) {
       for (const { sessionId } of party.key(key).changes ?? []) {
         // It fails while the other holders' approvals still suffice, but is recorded.
-        await party.sessions.deny(sessionId, '').catch(() => undefined);
+        await party.sessions.deny(sessionId, '').catch(({ code }) => expect(code).toBe('CONFLICT'));
       }
     }
+    await expect(tighten()).rejects.toMatchObject({ details: { waitingFor: [d.peerId] } });
+    fixture.cluster.remove(d);
     await tighten();
     await expect(refresh(faulty)).rejects.toThrow(/while a reshare is unfinished/);
 

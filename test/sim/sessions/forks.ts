@@ -1,6 +1,6 @@
 /**
- * Forks of a key's configuration. Operators can approve two reshares of one epoch, and the second
- * may override the first (see `requireUnlocked`). If both are certified, the holders disagree until
+ * Forks of a key's configuration. A holder that has lost its record of a consent can approve a second
+ * reshare of one epoch. If both are certified, the holders disagree until
  * the operators follow docs/how-to/resolve-key-conflicts.md.
  */
 

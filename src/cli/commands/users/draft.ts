@@ -53,6 +53,7 @@ export function checkDraft({ quorum, users }: Draft): void {
 /**
  * Checks only what `draft` adds to `current`, so that a removal depends on no host's keys.
  * @param hosts the hosts to ask for their keys.
+ * @param stored a list that a new chain replaces. Its permissions and rules are kept as they are.
  * @throws BAD_REQUEST, BAD_USAGE, INVALID_ADDRESS, TOO_LARGE; NOT_FOUND or CONFLICT for a key.
  */
 export async function resolveDraft(
@@ -60,6 +61,7 @@ export async function resolveDraft(
   hosts: readonly ListHost[],
   current: SignedList | undefined,
   draft: Draft,
+  stored?: AccessList,
 ): Promise<{ readonly resolved: Draft; readonly warnings: readonly string[] }> {
   checkDraft(draft);
   const before = new Map(current?.list.keys);
@@ -106,7 +108,7 @@ export async function resolveDraft(
     const gained = added[i] ?? user;
     checkNotClusterKey(gained, answers);
     warnings.push(...missingSlashes(gained), ...sharedPrefixes(gained, draft));
-    return checkGrants(user, gained, keys);
+    return checkGrants(user, additions(stored && findUser(stored, user.name), gained), keys);
   });
   for (const user of draft.users) {
     const old = current && findUser(current.list, user.name);

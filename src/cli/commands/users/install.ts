@@ -27,13 +27,19 @@ export interface Installation {
   readonly warnings: readonly string[];
 }
 
-/** It takes nothing from the host's current list, which may differ between hosts. */
+/** The host's current list may differ between hosts, so it decides only which rules are new. */
 async function rootOf(
-  { deps, clusterId }: Target,
+  { deps, clusterId, past }: Target,
   serial: number,
   draft: Draft,
 ): Promise<Installation> {
-  const { resolved, warnings } = await resolveDraft(deps, deps.hosts, undefined, draft);
+  const { resolved, warnings } = await resolveDraft(
+    deps,
+    deps.hosts,
+    undefined,
+    draft,
+    past.at(-1)?.list,
+  );
   return { list: createList({ ...resolved, clusterId, serial, parents: [] }), warnings };
 }
 

@@ -53,11 +53,11 @@ export function newRules(
   const rules = [...new Map(given.map((rule) => [ruleText(rule), rule])).values()];
   for (const rule of rules.filter((one) => !isStored(one))) {
     const gaps = hasOpenGap(rule, keyRules) ? formatFaults(rule) : [];
-    const faults = [...gaps, ...ruleFaults(rule, rules)].map((fault) => fault.split('; '));
+    const faults = [...gaps, ...ruleFaults(rule, rules)];
     if (faults.length === 0) continue;
-    const problems = faults.map(([problem]) => problem).join(', and ');
-    throw new BzzzError('BAD_REQUEST', `rule ${ruleText(rule)} ${problems}`, {
-      hint: faults.flatMap(([, ...remedy]) => remedy).join('; '),
+    throw new BzzzError('BAD_REQUEST', `rule ${ruleText(rule)} ${faults.join('; it ')}`, {
+      why: 'a new rule must not allow more than it appears to',
+      hint: 'correct the rule, and repeat the command',
     });
   }
   return rules;

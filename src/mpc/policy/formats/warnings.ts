@@ -1,7 +1,7 @@
 /**
  * Finds the faults of valid signing rules: ways in which they allow more than they appear to. A new
  * rule with a fault is refused (new-rules.ts). A stored one keeps its meaning, and gets a warning.
- * Each fault completes the sentence "rule TEXT …", and has its remedy after a semicolon.
+ * Each fault completes the sentence "rule TEXT …", and says what to do.
  * @module
  */
 import type { SuiteName } from '../../../threshold/suite-names.ts';
