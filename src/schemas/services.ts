@@ -63,6 +63,8 @@ export interface WriteRequest {
   readonly seen?: number;
   /** The idempotency key: 16 bytes in hex. */
   readonly request?: string;
+  /** The only versions that the write may replace. It fails if it would replace any other. */
+  readonly replaces?: readonly { readonly seq: number; readonly pin: string | null }[];
   /** The user who writes. */
   readonly by?: string;
   readonly require?: 'local' | 'one' | 'quorum';
@@ -90,8 +92,6 @@ export interface PutRequest extends WriteRequest {
   readonly size?: number | undefined;
   /** Receives the number of bytes of large content that have been replicated. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
-  /** The only versions that the write may replace. It fails if it would replace any other. */
-  readonly replaces?: readonly { readonly seq: number; readonly pin: string | null }[];
 }
 
 interface HistoryPage extends Consistency {

@@ -132,24 +132,17 @@ describe('a page with a conflict', () => {
     expect(await current()).toBe(page('tue'));
   });
 
-  it('is merged through a daemon that supports neither `replaces` nor parents', async () => {
+  it('is merged through a daemon that reports no parents', async () => {
     await conflict();
-    const { put, history } = h.node;
+    const { history } = h.node;
     const unlinked = <T extends object>(one: T) => ({ ...one, id: undefined, parents: undefined });
     h.node.set('history', async (...args) =>
       (await history(...args)).map(
         (entry) => ({ ...unlinked(entry), siblings: entry.siblings.map(unlinked) }) as never,
       ),
     );
-    let meanwhile: string | undefined = page('mon', 'tue', 'wed');
-    h.node.set('put', async (address, source, options) => {
-      if (options.replaces === undefined) return put(address, source, options);
-      if (meanwhile !== undefined) await putText(b, meanwhile);
-      meanwhile = undefined;
-      throw new BzzzError('BAD_REQUEST', 'query: nothing named replaces');
-    });
     expect((await edit(FRIDAY)).code).toBe(0);
-    expect(await current()).toBe(page('mon', 'tue', 'wed', 'fri'));
+    expect(await current()).toBe(page('mon', 'tue', 'fri'));
     await duringPartition(() => Promise.all([putText(a, page('mon')), putText(b, page('mon'))]));
     expect(await edit(FRIDAY)).toMatchObject({ code: 0, stderr: '' });
     expect(await current()).toBe(page('mon', 'fri'));

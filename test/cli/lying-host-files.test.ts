@@ -119,7 +119,7 @@ it('edit takes no readers from a refusal', async () => {
 it.each([
   ['edit public/page', { pin: `${pin}/secrets/db#` }, 'invalid content hash'],
   [
-    'put copy --copy public/page --at latest --for all',
+    `put copy --copy public/page --at ${pin} --for all`,
     { version: '1/secrets/db#' },
     'invalid version',
   ],

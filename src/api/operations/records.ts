@@ -56,13 +56,6 @@ export function consistencyOf({
 
 const byAddress = z.strictObject({ address: s.address, ...consistencyParams });
 const getQuery = byAddress.extend({ fast: flagParam });
-const writeQuery = {
-  ack: s.acknowledgement.optional(),
-  ifVersion: countParam(MAX_VERSION).optional(),
-  request: s.writeRequest.optional(),
-  seen: countParam(MAX_VERSION).optional(),
-  optimistic: flagParam,
-};
 const replacesParam = z
   .string()
   .regex(
@@ -72,8 +65,15 @@ const replacesParam = z
   .meta({
     description: 'Versions that the write may replace, as comma-separated VERSION:PIN pairs',
   });
-const putQuery = z.strictObject({
+const writeQuery = {
+  ack: s.acknowledgement.optional(),
+  ifVersion: countParam(MAX_VERSION).optional(),
   replaces: replacesParam.optional(),
+  request: s.writeRequest.optional(),
+  seen: countParam(MAX_VERSION).optional(),
+  optimistic: flagParam,
+};
+const putQuery = z.strictObject({
   address: s.address.optional(),
   type: s.mediaType.optional(),
   readers: s.readers.optional(),

@@ -108,6 +108,7 @@ export interface RecordsRoutes {
       address: string;
       ack?: Ack;
       ifVersion?: string;
+      replaces?: string;
       request?: string;
       seen?: string;
       optimistic?: Flag;

@@ -448,12 +448,12 @@ export type WriteBody = {
 };
 
 export type WriteQuery = {
-  replaces?: string;
   address?: string;
   type?: string;
   readers?: 'some' | 'all';
   ack?: Ack;
   ifVersion?: string;
+  replaces?: string;
   request?: string;
   seen?: string;
   optimistic?: Flag;

@@ -34,6 +34,7 @@ import type { ProposeOptions } from './conditional/proposer.ts';
 import type { Purges } from './erase/purges.ts';
 import type { Exchange } from './exchange.ts';
 import { type ContentStore, chargeOf } from './store/content-store.ts';
+import { latestVersion } from './store/mainline.ts';
 import type { Content } from './store/rows.ts';
 import type { VersionStore } from './store/store.ts';
 import {
@@ -207,17 +208,18 @@ export class VersionWriter {
   async #readUpTo(address: Address, ifVersion: number): Promise<void> {
     const { exchange, store } = this.#deps;
     const at = series(address);
-    const seq = (await store.latest(address))?.seq ?? 0;
+    const { seq = 0, isOrdered } = (await latestVersion(store, address)) ?? {};
     // The vote reveals the voters' versions, but a quorum write may be mostly on other members.
-    if (seq > ifVersion || (seq === ifVersion && exchange.isVoteEnough)) return;
+    // Nor does it reveal the loser of a tie, which the client may have read.
+    if (seq > ifVersion || (seq === ifVersion && exchange.isVoteEnough && !isOrdered)) return;
     const { ofVoters } = await exchange.catchUp.quorum.read(at);
     const latest = await store.latest(address);
     const missing = ifVersion - (latest?.seq ?? 0);
     // The client may have read a chosen version on the only host that has stored it so far.
     if (ofVoters && missing === 1) await exchange.proposer.awaitChosen(at, ifVersion);
-    if (ofVoters || missing <= 0) return;
+    if (ofVoters || missing < 0 || (missing === 0 && !isOrdered)) return;
     throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
-      why: `this host does not have version ${ifVersion}, and too few voters responded`,
+      why: `too few voters responded to confirm that version ${ifVersion} is the latest`,
       hint: 'start more voters, or write through another host',
     });
   }

@@ -9,10 +9,12 @@ import { type OpenOptions, ResolverBackends } from '../../../src/node/records/re
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
 import { parseSearchPattern } from '../../../src/ucxl/versions/queries/search.ts';
+import { byRank, signVersion, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
+import type { WriteOptions } from '../../../src/ucxl/versions/writer.ts';
 import { quietLogger as log, testClock } from '../../support/world.ts';
 import { MemoryStore, proposalKind, rules } from '../../ucxl/support.ts';
-import { PAGE, putText, TestLan, versionsOf } from '../../ucxl/versions/support.ts';
+import { CLUSTER, PAGE, putText, TestLan, versionsOf } from '../../ucxl/versions/support.ts';
 
 const CONSISTENT = { consistent: true };
 const STALE = { consistent: false };
@@ -257,8 +259,53 @@ describe('by default', () => {
     expect(await a.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 3, open: 2 });
     expect(await read({ isForContent: true })).not.toHaveProperty('conflicts');
     expect(await read({}, `${PAGE}?siblings`)).toMatchObject({ siblings: [] });
-    await lan.runUntilSettled(putText(a, 'z', { ...QUORUM, ifVersion: 3 }));
-    expect(await b.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 4, open: 1 });
+  });
+});
+
+describe('after two quorum writes got the same number', () => {
+  /** Hosts b and c have both writes. Host a has only the winner, so its own heads show no tie. */
+  async function tie() {
+    const world = await setup();
+    const { lan, a, b, c, versions, resolver } = world;
+    await lan.syncAll();
+    const { id: parent } = (await a.store.latest(parseSeries(PAGE)))!;
+    const contents = new Map(['x', 'y'].map(utf8Bytes).map((bytes) => [contentPin(bytes), bytes]));
+    const [winner, loser] = [...contents.keys()]
+      .map((pin, i) =>
+        signVersion([b, c][i]!.signer, CLUSTER, {
+          ...{ at: PAGE, seq: 3, parents: [parent], timeMs: lan.clock.wallMs() },
+          ...{ pin, size: 1, type: 'text/plain', isOrdered: true },
+        }),
+      )
+      .sort(byRank) as [Version, Version];
+    await a.store.add([winner], () => 'others');
+    for (const { store } of [b, c]) await store.add([loser, winner], () => 'others', contents);
+    const put = (options: WriteOptions) =>
+      lan.runUntilSettled(versions.put(resolver, PAGE, utf8Bytes('z'), { ...QUORUM, ...options }));
+    return { ...world, winner, loser, put };
+  }
+  const CONFLICT = { code: 'CONFLICT' };
+
+  it('a conditional write on that number is refused, and succeeds after another read', async () => {
+    const { b, read, put, winner } = await tie();
+    await expect(put({ ifVersion: 3 })).rejects.toMatchObject(CONFLICT);
+    expect(await read({ isForContent: true })).toMatchObject({ version: 4, pin: winner.pin });
+    await expect(put({ ifVersion: 3 })).rejects.toMatchObject(CONFLICT);
+    expect(await put({ ifVersion: 4 })).toMatchObject({ version: 5 });
+    expect(await b.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 5, open: 1 });
+  });
+
+  it('so is a conditional deletion', async () => {
+    const { lan, versions, resolver, read, winner } = await tie();
+    const removed = versions.remove(resolver, PAGE, { ...QUORUM, ifVersion: 3 });
+    await expect(lan.runUntilSettled(removed)).rejects.toMatchObject(CONFLICT);
+    expect(await read({})).toMatchObject({ version: 4, pin: winner.pin });
+  });
+
+  it('a write that also names a content succeeds only for the winner', async () => {
+    const { put, winner, loser } = await tie();
+    await expect(put({ ifVersion: 3, replaces: [loser] })).rejects.toMatchObject(CONFLICT);
+    expect(await put({ ifVersion: 3, replaces: [winner] })).toMatchObject({ version: 4 });
   });
 });
 
@@ -280,6 +327,18 @@ describe('a write that finds no quorum', () => {
       });
     }
     expect(a.store.end).toBe(end);
+  });
+
+  it("does not report a deletion at the host's own address that only this host has", async () => {
+    const { lan, versions, resolver } = await setup();
+    const own = PAGE.replace('shared', 'self');
+    await lan.runUntilSettled(versions.put(resolver, own, utf8Bytes('first'), QUORUM));
+    // The connections still look alive.
+    lan.latency = () => Promise.reject(new Error('lost'));
+    for (const _ of [1, 2]) {
+      const removed = lan.runUntilSettled(versions.remove(resolver, own, QUORUM));
+      await expect(removed).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    }
   });
 
   it('stores nothing if the quorum is lost during the upload', async () => {

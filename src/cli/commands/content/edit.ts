@@ -8,7 +8,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
 import { isOutcomeUnknown } from '../../../client/retry-policy.ts';
 import type { HistoryEntryView, PutResponse } from '../../../schemas/schemas.ts';
@@ -103,37 +102,18 @@ class EditSession {
     }
   }
 
-  async #put({ heads }: Snapshot, text: Buffer): Promise<PutResponse> {
+  #put({ heads }: Snapshot, text: Buffer): Promise<PutResponse> {
     const { type } = heads.find(({ pin }) => pin !== null) ?? {};
-    const send = (condition: Readonly<Record<string, string>>): Promise<PutResponse> => {
-      const query = {
-        address: this.#address,
-        type: type === ENCRYPTED_TYPE ? undefined : type,
-        ...writeQuery(this.#flags),
-        ...condition,
-      };
-      const call = { query, timeoutMs: this.#context.callTimeoutMs(text.length) };
-      return putKeepingReaders(this.#client, this.#address, text, call, this.#readers);
+    const query = {
+      address: this.#address,
+      type: type === ENCRYPTED_TYPE ? undefined : type,
+      ...writeQuery(this.#flags),
+      ifVersion: heads.length < 2 ? `${heads[0]?.version ?? 0}` : undefined,
+      // The hashes tell apart concurrent versions with the same number.
+      replaces: heads.length > 0 ? listOf(heads) : undefined,
     };
-    const newest = heads[0]?.version ?? 0;
-    if (heads.length < 2) return send({ ifVersion: `${newest}` });
-    try {
-      return await send({ replaces: listOf(heads) });
-    } catch (thrown) {
-      const { code, message } = toBzzzError(thrown);
-      if (code !== 'BAD_REQUEST' || !message.includes('replaces')) throw thrown;
-    }
-    // Daemons before 0.3 do not support the `replaces` condition. Compare the heads here instead,
-    // which leaves a short window for a race.
-    if (listOf(await this.#heads()) !== listOf(heads)) {
-      throw new BzzzError('CONFLICT', `${this.#address} was modified while you were editing it`);
-    }
-    const done = await send({});
-    const seen = new Set(heads.map(({ pin }) => pin));
-    const isSeen =
-      done.version === newest + 1 && (done.merged ?? []).every(({ pin }) => seen.has(pin));
-    if (!isSeen) this.#context.io.err.write(overwriteWarning(this.#address));
-    return done;
+    const call = { query, timeoutMs: this.#context.callTimeoutMs(text.length) };
+    return putKeepingReaders(this.#client, this.#address, text, call, this.#readers);
   }
 
   async #read(): Promise<Snapshot> {
@@ -250,12 +230,6 @@ function emptyIfDropped(thrown: unknown): Merged {
   if (toBzzzError(thrown).code !== 'GONE') throw thrown;
   return EMPTY;
 }
-
-const overwriteWarning = (
-  address: string,
-): string => `warning: your version replaced a version that was written at the same time
-try: run \`bzzz history ${shellQuote(displayName(address))}\` to list the versions, or \`bzzz edit\` to reopen yours
-`;
 
 async function edit(context: Context, file: string, flags: WriteFlags): Promise<void> {
   const client = await writingClient(context, flags);

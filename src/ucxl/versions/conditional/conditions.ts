@@ -8,7 +8,8 @@ import { competing, type Version } from '../store/version.ts';
 export interface Conditions {
   /**
    * The write fails with CONFLICT unless this version is the only head. Use 0 to require an empty
-   * address. At most one such write per version succeeds in the whole cluster.
+   * address. At most one such write per version succeeds in the whole cluster. After a tie, it
+   * also fails unless `replaces` names the winner.
    */
   readonly ifVersion?: number;
   /**
@@ -19,6 +20,18 @@ export interface Conditions {
   readonly replaces?: readonly Pick<Version, 'seq' | 'pin'>[];
 }
 
+/**
+ * Returns the latest version if there is a *tie*: a concurrent quorum write has the same number and
+ * other content. Reads may have returned either, so the number does not say which a client has seen.
+ */
+export function winnerOfTie(heads: readonly Version[]): Version | undefined {
+  const [latest, rival] = competing(heads);
+  if (latest === undefined || rival !== undefined) return undefined;
+  return heads.some(({ seq, pin }) => seq === latest.seq && pin !== latest.pin)
+    ? latest
+    : undefined;
+}
+
 /** @throws CONFLICT unless the heads satisfy the write's preconditions. */
 export function requireConditions(
   at: string,
@@ -26,7 +39,14 @@ export function requireConditions(
   { ifVersion, replaces }: Conditions,
 ): void {
   requireVersion(at, competing(heads), ifVersion);
-  if (replaces === undefined) return;
+  if (replaces === undefined) {
+    if (ifVersion === undefined || winnerOfTie(heads) === undefined) return;
+    throw new BzzzError('CONFLICT', `version ${ifVersion} of ${at} was written more than once`, {
+      why: 'concurrent writes got the same number, so you may have read one that was then replaced',
+      hint: 'read the latest version and try again',
+      details: conflictDetails(heads),
+    });
+  }
   const unlisted = competing(heads).find(({ seq, pin }) => {
     return !replaces.some((listed) => listed.seq === seq && listed.pin === pin);
   });

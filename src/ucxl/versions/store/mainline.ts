@@ -14,7 +14,7 @@ import type { BaseVersion, Temporal } from '../../temporal.ts';
 import { formatTemporal } from '../../temporal.ts';
 import type { LatestEntry } from './admission.ts';
 import { missingVersion } from './rows.ts';
-import { areDuplicates, type Rank, type Version } from './version.ts';
+import type { Rank, Version } from './version.ts';
 
 /** The reads of `VersionStore` that finding a version needs. */
 export interface ReadableVersions {
@@ -71,21 +71,6 @@ export async function* firstParents(
     const [parent]: readonly Version['id'][] = at.parents;
     at = parent === undefined ? undefined : await required(store, parent);
   }
-}
-
-/** Whether `version` is `ancestor` or a duplicate of it, or descends from one of those. */
-export async function descendsFrom(
-  store: Pick<ReadableVersions, 'version'>,
-  version: Version,
-  ancestor: Version,
-): Promise<boolean> {
-  const ids = new Set([version.id]);
-  for (const id of ids) {
-    const found = await required(store, id);
-    if (id === ancestor.id || areDuplicates(found, ancestor)) return true;
-    if (found.seq > ancestor.seq) for (const parent of found.parents) ids.add(parent);
-  }
-  return false;
 }
 
 async function required(
