@@ -44,7 +44,7 @@ export interface KeptRowsDeps {
 const hashOfAll = (rows: readonly StoredRow[]): string => hashOf(encode(rows));
 
 /** Returns undefined for corrupt data, which verification reports. */
-function attempt<T>(read: () => T): T | undefined {
+export function attempt<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {

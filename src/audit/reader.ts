@@ -16,7 +16,7 @@ import type { AuditLog } from './audit-log.ts';
 import { ChainVerifier, type Fault, type Proof } from './chain.ts';
 import { archiveAfter, openCheckpoint, signCheckpoint } from './checkpoint.ts';
 import { type AuditFilter, matches, mayMatch } from './filter.ts';
-import { BULK_PREFIXES } from './kept-rows.ts';
+import { attempt, BULK_PREFIXES } from './kept-rows.ts';
 import { type KeyDirectory, type KeyIdentity, keyFilter } from './key-references.ts';
 import { blocksBefore, entriesFrom, floorOf, keptBlocksBefore, type StoredRow } from './layout.ts';
 import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
@@ -43,13 +43,7 @@ const CLOCK_SLACK_MS = 3_600_000;
 const VERIFIED_CHECKPOINTS = 64;
 
 /** Skips an unreadable row. `verify` reports it. */
-function read([, bytes]: StoredRow): readonly AuditRow[] {
-  try {
-    return [decodeRow(bytes)];
-  } catch {
-    return [];
-  }
-}
+const read = ([, bytes]: StoredRow): readonly AuditRow[] => attempt(() => [decodeRow(bytes)]) ?? [];
 
 /** Whether a query can match the rows that a full log does not keep. */
 const coversBulk = ({ key, action = '' }: AuditQuery): boolean =>

@@ -36,7 +36,7 @@ describe('audit', () => {
     const row = { seq: 1, actor: 'self', action: 'key.sign', outcome: 'ok' };
     for (const [i, host] of hosts.slice(0, 2).entries())
       host.serve = () => ({ rows: [{ ...row, time: `2027-01-0${2 - i}T00:00:00Z` }], next: 1 });
-    expect(JSON.parse((await bzzz('audit --json')).stdout)).toMatchObject({
+    expect(JSON.parse((await bzzz('audit --limit 1 --json')).stdout)).toMatchObject({
       rows: [{ host: 'b' }, { host: 'a' }],
       missing: [{ name: 'c' }],
     });

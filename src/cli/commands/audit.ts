@@ -73,10 +73,13 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
     pages.flatMap(({ client, value: { deletedBefore: time } }) =>
       time === undefined ? [] : visible(deletedEntries(time, isMerged ? client.name : undefined)),
     );
+  const rowsIn = (pages: readonly HostResponse<AuditPage>[]): readonly HostRow[] =>
+    isMerged ? mergeRows(pages) : pages.flatMap(({ value }) => value.rows);
   const { responses, missing } = await askHosts(context, clients, (one) => page(one));
   const [{ client, value: first }] = responses;
   const limit = Number(query.limit ?? DEFAULT_LIMIT);
-  const rows = isMerged ? mergeRows(responses).slice(-limit) : first.rows;
+  // The limit applies to each host. Otherwise one with a fast clock could displace all the others.
+  const rows = rowsIn(responses);
   const headOf = (head: readonly string[]) => (isMerged ? ['HOST', ...head] : head);
   if (!follow) {
     const nameOf = await namesOrIds(context, client);
@@ -88,8 +91,10 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
       table(headOf(HEAD), cellsOf(context, rows, nameOf), widthOf(context)),
     );
     context.warn(gapsOf(responses));
-    if (isMerged && rows.length === limit)
-      context.inform(`showing the newest ${limit} matching entries; use --limit N to show more`);
+    if (isMerged && responses.some(({ value }) => value.rows.length >= limit))
+      context.inform(
+        `showing the newest ${limit} matching entries of each host; use --limit N to show more`,
+      );
     if (isMerged || !context.showsProgress) {
       if (query.user && rows.length === 0) context.warn([noUserEntries(query.user)]);
       return;
@@ -125,7 +130,7 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
       isDown = value === undefined;
       if (value === undefined) continue;
       context.warnAlways(gapsOf([{ client: one, value }]));
-      await print(isMerged ? mergeRows([{ client: one, value }]) : value.rows);
+      await print(rowsIn([{ client: one, value }]));
       next = value.next;
     }
   };

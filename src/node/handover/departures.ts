@@ -13,7 +13,13 @@ import type { Endorsements } from '../../roster/endorsements.ts';
 import { checkChange } from '../../roster/membership.ts';
 import { Handover, type OnSent } from './handover.ts';
 import { Losses, type LossesDeps, type LossReport } from './losses.ts';
-import { awaitHandover, catchUp, type Push, renewHandover, type WaitDeps } from './removal-wait.ts';
+import {
+  awaitHandover,
+  copyFromAll,
+  type Push,
+  renewHandover,
+  type WaitDeps,
+} from './removal-wait.ts';
 import { LeasedRuns, pushRpc, RUN_BYTES } from './requests.ts';
 import { handoverStores, type StoresDeps } from './stores.ts';
 import { VersionCopies } from './version-copies.ts';
@@ -35,7 +41,7 @@ export interface DepartureOptions {
 
 interface Wait {
   /** Rejects if the removal is refused. */
-  readonly checked: Promise<void>;
+  readonly prepared: Promise<void>;
   readonly end: AbortController;
   /** That of the latest request. */
   onProgress: DepartureOptions['onProgress'];
@@ -55,10 +61,10 @@ export class Departures {
   readonly #waitDeps: WaitDeps;
   readonly #losses: Losses;
   readonly #copies: VersionCopies;
-  readonly #pushes: LeasedRuns;
+  readonly #servedHandovers: LeasedRuns;
   readonly #waits = new Map<PeerId, Wait>();
   /** Ends the renewal of each handover that this host has requested. */
-  readonly #leases = new Map<PeerId, AbortController>();
+  readonly #renewals = new Map<PeerId, AbortController>();
   /** The hosts whose latest removal came after a complete handover. */
   readonly #handedOver = new Set<PeerId>();
   readonly #stop = new AbortController();
@@ -71,7 +77,7 @@ export class Departures {
     this.#deps = deps;
     this.#waitDeps = { clock, log, connected: () => direct.connected() };
     this.#losses = new Losses(deps);
-    this.#pushes = new LeasedRuns(clock);
+    this.#servedHandovers = new LeasedRuns(clock);
     this.#copies = new VersionCopies({
       ...deps,
       self: roster.self,
@@ -93,8 +99,8 @@ export class Departures {
       // Check every request, so that the lease of a former endorser ends.
       if (!endorsersOf(roster.view).includes(from))
         throw new BzzzError('NOT_A_VOTER', `${from} cannot remove this host`);
-      const push = (signal: AbortSignal): Promise<void> => this.#push(from, signal);
-      const isDone = await this.#pushes.poll(from, toHex(run), push);
+      const serve = (signal: AbortSignal): Promise<void> => this.#serveHandover(from, signal);
+      const isDone = await this.#servedHandovers.poll(from, toHex(run), serve);
       return { isDone, sentBytes: this.handover.sentBytes };
     });
     roster.onChange(({ members }) => {
@@ -105,7 +111,7 @@ export class Departures {
 
   async stop(): Promise<void> {
     this.#stop.abort(new BzzzError('DRAINING', 'this host is shutting down'));
-    await Promise.all([this.#pushes.stop(), this.#copies.stop()]);
+    await Promise.all([this.#servedHandovers.stop(), this.#copies.stop()]);
   }
 
   /**
@@ -158,27 +164,24 @@ export class Departures {
     );
   }
 
-  async #check(peer: PeerId, named?: readonly PeerId[]): Promise<void> {
-    // The first check is instant. The second sees the changes made while the readers were listed.
-    this.#losses.checkKeys(peer, this.#alsoDeparting(peer, named));
-    await this.#losses.checkReaders(peer, this.#alsoDeparting(peer, named));
-    this.#losses.checkKeys(peer, this.#alsoDeparting(peer, named));
+  #checkLosses(peer: PeerId, named?: readonly PeerId[]): Promise<void> {
+    return this.#losses.check(peer, () => this.#alsoDeparting(peer, named));
   }
 
-  #catchUp(signal: AbortSignal, onSent: OnSent): Promise<void> {
+  #copyFromAll(signal: AbortSignal, onSent: OnSent): Promise<void> {
     const pull = this.#copies.pull.bind(this.#copies);
-    return catchUp(this.#waitDeps, this.#deps.roster.self, pull, signal, onSent);
+    return copyFromAll(this.#waitDeps, this.#deps.roster.self, pull, signal, onSent);
   }
 
   async #removeSelf<T>(options: DepartureOptions, remove: () => Promise<T>): Promise<T> {
     const { self } = this.#deps.roster;
     const signal = AbortSignal.any([options.signal, this.#stop.signal]);
     options.onProgress?.(0);
-    await unlessAborted(signal, this.#check(self));
+    await unlessAborted(signal, this.#checkLosses(self));
     // Other hosts may have files for which this one is the only reader.
-    await this.#catchUp(signal, () => {});
+    await this.#copyFromAll(signal, () => {});
     return this.handover.run({ ...options, signal }, async () => {
-      await unlessAborted(signal, this.#check(self, this.#copies.leavingPeers));
+      await unlessAborted(signal, this.#checkLosses(self, this.#copies.leavingPeers));
       return remove();
     });
   }
@@ -195,7 +198,7 @@ export class Departures {
     wait.onProgress = onProgress;
     onProgress?.(0);
     try {
-      await wait.checked.catch((thrown: unknown) => {
+      await wait.prepared.catch((thrown: unknown) => {
         // Other endorsers may have completed the removal.
         if (this.#deps.roster.view.members.has(peer)) throw thrown;
       });
@@ -208,13 +211,13 @@ export class Departures {
   #beginWait(peer: PeerId, together?: readonly PeerId[]): Wait {
     const end = new AbortController();
     const signal = AbortSignal.any([end.signal, this.#stop.signal]);
-    const push = this.#lease(peer, signal);
+    const push = this.#requestHandover(peer, signal);
     let bytes = 0;
     const onSent: OnSent = (more) => {
       bytes += more;
       this.#waits.get(peer)?.onProgress?.(bytes);
     };
-    const check = async (): Promise<void> => {
+    const prepare = async (): Promise<void> => {
       const isHandedOver = await awaitHandover(this.#waitDeps, peer, push, signal, onSent).catch(
         (thrown: unknown) => {
           const { message, reason } = toBzzzError(thrown);
@@ -222,24 +225,24 @@ export class Departures {
           throw this.#losses.refusal([peer], `its handover failed: ${message}; ${reason}`, remedy);
         },
       );
-      await this.#catchUp(signal, onSent);
+      await this.#copyFromAll(signal, onSent);
       signal.throwIfAborted();
       if (isHandedOver) this.#handedOver.add(peer);
       else await this.#losses.checkContent(peer);
-      await this.#check(peer, together);
+      await this.#checkLosses(peer, together);
     };
-    const checked = unlessAborted(signal, check()).finally(() => this.#waits.delete(peer));
-    return { end, checked, onProgress: undefined };
+    const prepared = unlessAborted(signal, prepare()).finally(() => this.#waits.delete(peer));
+    return { end, prepared, onProgress: undefined };
   }
 
   /** Begins a new handover of `peer`, which lasts as long as the request or this host's approval. */
-  #lease(peer: PeerId, request: AbortSignal): Push {
+  #requestHandover(peer: PeerId, request: AbortSignal): Push {
     const { roster, network, endorsements, random } = this.#deps;
     const run = random.bytes(RUN_BYTES);
     const push: Push = () => pushRpc.call(network.direct, peer, { run });
     const lease = new AbortController();
-    this.#leases.get(peer)?.abort();
-    this.#leases.set(peer, lease);
+    this.#renewals.get(peer)?.abort();
+    this.#renewals.set(peer, lease);
     const isWanted = (): boolean =>
       roster.view.members.has(peer) &&
       (!request.aborted || endorsements.isApproved(removalOf(peer)));
@@ -265,18 +268,17 @@ export class Departures {
   }
 
   /** Hands over at the request of a host that wants to remove this one, until its lease ends. */
-  #push(from: PeerId, signal: AbortSignal): Promise<void> {
+  #serveHandover(from: PeerId, signal: AbortSignal): Promise<void> {
     const { roster, clock, log } = this.#deps;
     log.info({ peer: from }, 'handing over the data, because another host is removing this one');
     return new Promise((resolve, reject) => {
       this.handover
         .run({ signal, requestedBy: from }, async () => {
-          // Only this host has learned which others are leaving at the same time.
+          // An endorser that is behind may lack a key, and only this host has learned which others
+          // are leaving at the same time.
           const leaving = this.#copies.leavingPeers;
-          if (leaving.length > 0) {
-            this.#losses.checkKeys(roster.self, leaving);
-            await this.#losses.checkReaders(roster.self, leaving);
-          }
+          if (leaving.length === 0) this.#losses.checkKeys(roster.self, []);
+          else await this.#losses.check(roster.self, () => leaving);
           resolve();
           await pause(clock, Number.POSITIVE_INFINITY, signal);
         })

@@ -1,6 +1,6 @@
 /**
  * What a departure loses: a key's threshold, an encrypted file's last reader, or content. The checks
- * refuse an ordinary departure, and the report describes a forced one.
+ * refuse a departure that is not forced, and the report describes a forced one.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -84,11 +84,22 @@ export class Losses {
     );
   }
 
-  /** @param others the hosts that are departing too. @throws CONFLICT. */
-  async checkReaders(peer: PeerId, others: readonly PeerId[]): Promise<void> {
+  /**
+   * Checks the keys and the readers.
+   * @param others returns the hosts that are departing too.
+   * @throws CONFLICT.
+   */
+  async check(peer: PeerId, others: () => readonly PeerId[]): Promise<void> {
+    // The first check is instant. The second sees the changes made while the readers were listed.
+    this.checkKeys(peer, others());
+    await this.#checkReaders(peer, others());
+    this.checkKeys(peer, others());
+  }
+
+  async #checkReaders(peer: PeerId, others: readonly PeerId[]): Promise<void> {
     const { roster, records, network } = this.#deps;
     const departing = [peer, ...others];
-    const { files, complete } = await records.readers.list(departing, CHECK_MS);
+    const { files, outcome } = await records.readers.search(departing, CHECK_MS);
     const own = files.filter(({ readers }) => readers.includes(peer));
     if (own.length > 0) {
       const names = departing.map((one) => network.names.reference(one));
@@ -98,10 +109,13 @@ export class Losses {
         `list them with \`bzzz ls --only-for ${names.join()}\`, and delete them or store them again for another host`,
       );
     }
+    if (outcome === 'unfinished')
+      throw this.refusal([peer], 'the search for its encrypted files did not finish', 'try again');
     // If every other member is online, a file whose content cannot be read is lost already.
     const { online } = this;
     const members = [...roster.view.members.keys()];
-    if (complete || members.every((one) => one === peer || online.includes(one))) return;
+    if (outcome === 'complete' || members.every((one) => one === peer || online.includes(one)))
+      return;
     throw this.refusal(
       [peer],
       'the readers of some encrypted files are unknown, because no online host has their content',

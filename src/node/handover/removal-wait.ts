@@ -7,14 +7,18 @@ import type { PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
-import { MIN_BYTES_PER_SECOND, progressDeadline } from '../../base/progress-deadline.ts';
+import {
+  MIN_BYTES_PER_SECOND,
+  type ProgressDeadline,
+  progressDeadline,
+} from '../../base/progress-deadline.ts';
 import type { OnSent } from './handover.ts';
 import { type PushResponse, pollUntil } from './requests.ts';
 import type { VersionCopies } from './version-copies.ts';
 
 /** The target gives up a stalled member much sooner, in each of its passes. */
 const HANDOVER_STALL_MS = 60_000;
-const CATCH_UP_STALL_MS = 10_000;
+const COPY_STALL_MS = 10_000;
 /** A request can fail before this host has noticed that the target is offline. */
 const DISCONNECT = { withinMs: 3_000, pollMs: 100 } as const;
 const RENEW_MS = 1_000;
@@ -42,10 +46,7 @@ export async function awaitHandover(
   const isOnline = (): boolean => connected().includes(target);
   if (!isOnline()) return false;
   const limit = progressDeadline(clock, { idleMs: HANDOVER_STALL_MS }, signal);
-  const report = growth((bytes) => {
-    limit.advance(bytes);
-    onSent(bytes);
-  });
+  const report = growth(limit, onSent);
   try {
     await pollUntil(clock, limit.signal, async () => {
       const { isDone, sentBytes } = await push();
@@ -91,18 +92,15 @@ export async function renewHandover(
  * Copies the files of all connected members, because this host can check only the files that it knows.
  * It skips a member that fails or stalls. Never rejects.
  */
-export async function catchUp(
+export async function copyFromAll(
   { clock, log, connected }: WaitDeps,
   self: PeerId,
   pull: VersionCopies['pull'],
   signal: AbortSignal,
   onSent: OnSent,
 ): Promise<void> {
-  const limit = progressDeadline(clock, { idleMs: CATCH_UP_STALL_MS }, signal);
-  const report = growth((bytes) => {
-    limit.advance(bytes);
-    onSent(bytes);
-  });
+  const limit = progressDeadline(clock, { idleMs: COPY_STALL_MS }, signal);
+  const report = growth(limit, onSent);
   const copy = (peer: PeerId): Promise<void> =>
     pull(self, peer, limit.signal, ({ storedBytes }) => report(storedBytes)).catch(
       (thrown: unknown) =>
@@ -112,11 +110,14 @@ export async function catchUp(
   limit.end();
 }
 
-/** Returns a function that takes samples of an amount, and reports by how much its maximum has risen. */
-function growth(onGrown: OnSent): (amount: number) => void {
+/** Returns a function that takes samples of an amount, and counts each new maximum as progress. */
+function growth(limit: ProgressDeadline, onSent: OnSent): (amount: number) => void {
   let most: number | undefined;
   return (amount) => {
-    if (most !== undefined && amount > most) onGrown(amount - most);
+    if (most !== undefined && amount > most) {
+      limit.advance(amount - most);
+      onSent(amount - most);
+    }
     most = Math.max(most ?? amount, amount);
   };
 }

@@ -6,7 +6,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError, errorText } from '../../base/errors.ts';
+import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
@@ -37,6 +37,9 @@ interface Known {
   readonly readers: readonly PeerId[];
 }
 
+/** How a pass has ended. `absent`: it has checked every file whose content an online host has. */
+type Outcome = 'complete' | 'absent' | 'unfinished';
+
 /** How long a request waits for the index. It then gets what is known so far. */
 const WAIT_MS = 5_000;
 const RETRY_MS = 60_000;
@@ -53,11 +56,11 @@ export class FileReaders {
   /** By address. A file is entered before its content is read, so that no new version is missed. */
   readonly #files = new Map<string, Known | undefined>();
   readonly #dirty = new Set<string>();
-  readonly #failed = new Set<string>();
+  readonly #failed = new Map<string, Outcome>();
   #state: 'unused' | 'scanning' | 'following' = 'unused';
   #retryAtMs = 0;
-  /** Resolves after the next pass, with whether it has checked every file. */
-  #requested: PromiseWithResolvers<boolean> | undefined;
+  /** Resolves after the next pass. */
+  #requested: PromiseWithResolvers<Outcome> | undefined;
   #subscriptions: readonly Cancel[] = [];
 
   constructor(deps: FileReadersDeps) {
@@ -84,16 +87,25 @@ export class FileReaders {
   }
 
   /** Lists the files that {@link isUnreadable} selects. */
-  async list(without: readonly string[], waitMs = WAIT_MS): Promise<UnreadableResponse> {
+  async list(without: readonly string[]): Promise<UnreadableResponse> {
+    const { files, outcome } = await this.search(without, WAIT_MS);
+    const complete = outcome === 'complete';
+    return { count: files.length, files: files.slice(0, MAX_LISTED), complete };
+  }
+
+  /** Like {@link list}, but returns all files, and says why some may be missing. */
+  async search(
+    without: readonly string[],
+    waitMs: number,
+  ): Promise<{ files: UnreadableResponse['files']; outcome: Outcome }> {
     this.#requested ??= Promise.withResolvers();
     this.#retryAtMs = 0;
     this.#task.wake();
     const timer = new AbortController();
-    const timeout = pause(this.#deps.clock, waitMs, timer.signal).then(() => false);
-    const complete = await Promise.race([this.#requested.promise, timeout]);
+    const timeout = pause(this.#deps.clock, waitMs, timer.signal).then((): Outcome => 'unfinished');
+    const outcome = await Promise.race([this.#requested.promise, timeout]);
     timer.abort();
-    const files = this.#select(without);
-    return { count: files.length, files: files.slice(0, MAX_LISTED), complete };
+    return { files: this.#select(without), outcome };
   }
 
   #select(without: readonly string[]): UnreadableResponse['files'] {
@@ -111,23 +123,24 @@ export class FileReaders {
   }
 
   async #run({ signal, sleep, wait }: TaskContext): Promise<void> {
-    let isComplete = true;
+    let outcome: Outcome = 'complete';
     do {
       const requested = this.#requested;
       this.#requested = undefined;
       if (this.#state === 'unused' && !requested && !this.#deps.hasLostMembers()) continue;
       try {
         await this.#update(signal);
-        isComplete = this.#failed.size === 0;
+        const failures = [...this.#failed.values()];
+        outcome = failures.includes('unfinished') ? 'unfinished' : (failures[0] ?? 'complete');
       } catch (thrown) {
-        isComplete = false;
+        outcome = 'unfinished';
         const fields = { error: errorText(thrown), hint: 'check the disk' };
         if (!signal.aborted) this.#deps.log.warn(fields, 'failed to list the encrypted files');
       }
       this.unreadable = this.#select([]).length;
-      requested?.resolve(isComplete);
+      requested?.resolve(outcome);
       await sleep(PAUSE_MS);
-    } while (await wait(isComplete ? undefined : RETRY_MS));
+    } while (await wait(outcome === 'complete' ? undefined : RETRY_MS));
   }
 
   async #update(signal: AbortSignal): Promise<void> {
@@ -143,7 +156,7 @@ export class FileReaders {
       }
       this.#state = 'following';
     }
-    if (clock.now() >= this.#retryAtMs) for (const at of this.#failed) this.#mark(at);
+    if (clock.now() >= this.#retryAtMs) for (const at of this.#failed.keys()) this.#mark(at);
     // A copy, because constant writes would otherwise keep the pass from ending.
     for (const at of [...this.#dirty]) {
       signal.throwIfAborted();
@@ -151,7 +164,7 @@ export class FileReaders {
       await this.#check(at, signal).catch((thrown: unknown) => {
         log.debug({ address: at, error: errorText(thrown) }, 'cannot read the readers of a file');
         this.#files.set(at, undefined);
-        this.#failed.add(at);
+        this.#failed.set(at, toBzzzError(thrown).code === 'NOT_FOUND' ? 'absent' : 'unfinished');
         this.#retryAtMs = clock.now() + RETRY_MS;
       });
     }

@@ -8,7 +8,7 @@ import { Handover, type Send } from '../../../src/node/handover/handover.ts';
 import { keysLosingThreshold } from '../../../src/node/handover/losses.ts';
 import {
   awaitHandover,
-  catchUp,
+  copyFromAll,
   type Push,
   renewHandover,
 } from '../../../src/node/handover/removal-wait.ts';
@@ -180,7 +180,7 @@ describe('the removal of a host', () => {
   });
 
   it('waits while this host catches up, and ten seconds more', async () => {
-    const copied = catchUp(
+    const copied = copyFromAll(
       deps(),
       A,
       async (_peer, _source, until, onReport) => {
