@@ -74,7 +74,6 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/audit/audit-log.ts',
     'src/audit/kept-rows.ts',
     'src/net/peering/discovery.ts',
-    'src/roster/invitation-approvals.ts',
     'src/roster/invitation-store.ts',
     'src/roster/store.ts',
     'src/storage/host-keys.ts',
