@@ -521,17 +521,14 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     }
   });
 
-  it('signs with derivation paths on the upgraded hosts, and sends none to the old one', async () => {
-    const { address } = await signsAtPath(a);
-    await signsAtPath(b);
-    await expect
-      .poll(() => b.get(`/v1/results?${new URLSearchParams({ address })}`), POLL)
-      .toMatchObject({ path: 'm/0/7', verified: true });
-    const request = { ...newRequest('three', 9), path: 'm/0/7' };
-    for (const node of [a, c])
-      await expect(post(node, '/v1/sign', request)).rejects.toMatchObject({
-        code: 'NOT_SUPPORTED',
-      });
+  it('signs with derivation paths, whichever version asks', async () => {
+    for (const node of [a, c]) {
+      const { address } = await signsAtPath(node);
+      // A host that did not sign lacks the message, and so cannot verify the result.
+      await expect
+        .poll(() => b.get(`/v1/results?${new URLSearchParams({ address })}`), POLL)
+        .toMatchObject({ path: 'm/0/7' });
+    }
   });
 
   it('reshares from the old host to the upgraded ones, and back', async () => {

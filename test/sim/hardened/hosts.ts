@@ -199,7 +199,12 @@ export class Hosts {
     if (join.issuer === host.id) return status;
     const issuer = this.#world.list.find(({ id }) => id === join.issuer);
     const asks =
-      approvalOfJoin(join, { chain: host.head.chain, approvals, nowMs: 0 }) === 'if-open';
+      approvalOfJoin(join, {
+        chain: host.head.chain,
+        approvals,
+        approvedInvitations: [],
+        nowMs: 0,
+      }) === 'if-open';
     if (!asks || issuer === undefined || !this.reaches(host, issuer)) return undefined;
     return this.honest.includes(issuer) ? status : 'issued';
   }

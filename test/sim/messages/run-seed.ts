@@ -411,7 +411,7 @@ class Run {
   async #restoreRoster(): Promise<void> {
     const { cluster } = this;
     const { ada, ben, mallory } = cluster;
-    const { roster, leadership } = ada.node;
+    const { roster } = ada.node;
     const voters = (this.#isVoter ? [ada, ben, mallory] : [ada, ben]).map(({ peerId }) => peerId);
     const tampered = this.#tampered;
     this.#tampered = [];
@@ -420,9 +420,9 @@ class Run {
         const isWanted =
           cluster.hosts.some(({ peerId }) => peerId === peer) || (peer === this.#spare && !voter);
         if (!isWanted)
-          await leadership.election.propose({ kind: 'remove', peer, reason: 'removed' });
+          await this.#services.commit(ada, { kind: 'remove', peer, reason: 'removed' });
         if (voters.includes(peer) && !voter)
-          await leadership.election.propose({ kind: 'promote', peer });
+          await this.#services.commit(ada, { kind: 'promote', peer });
       }
       if (this.#spare !== undefined && roster.view.members.has(this.#spare)) return;
       this.#spare = await this.#services.admitSpare(ada);
@@ -446,12 +446,12 @@ class Run {
     if (this.#isVoter) return;
     const { cluster } = this;
     const { ada, mallory } = cluster;
-    const { roster, leadership } = ada.node;
+    const { roster } = ada.node;
     const peer = mallory.peerId;
     const admit = { kind: 'admit', peer, role: this.#role, noVoter: true } as const;
     const readmit = () =>
       cluster.until('roster change', async () => {
-        if (!roster.view.members.has(peer)) await leadership.election.propose(admit);
+        if (!roster.view.members.has(peer)) await this.#services.commit(ada, admit);
       });
     await this.#lead(ada);
     for (const [topic, message] of this.#departures.splice(0)) {
@@ -460,7 +460,7 @@ class Run {
     }
     await cluster.until('roster change', async () => {
       if (!roster.view.members.has(peer)) return;
-      await leadership.election.propose({ kind: 'remove', peer, reason: 'removed' });
+      await this.#services.commit(ada, { kind: 'remove', peer, reason: 'removed' });
     });
     await readmit();
   }

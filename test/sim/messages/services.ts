@@ -11,6 +11,7 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { issuePass } from '../../../src/mpc/protection/pass.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { signEndorsement } from '../../../src/roster/endorsement.ts';
+import type { Change } from '../../../src/roster/entry.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { admin, firstList, signedBy, user } from '../../access/support.ts';
 import { hex } from '../../budget/row.ts';
@@ -161,16 +162,20 @@ export class Services {
   }
 
   /** Admits a member that never runs. */
-  async admitSpare({ node }: Host): Promise<PeerId> {
+  async admitSpare(host: Host): Promise<PeerId> {
     const { peerId: peer } = await testSigner(this.#unique());
-    const change = { kind: 'admit', peer, role: 'persistent', noVoter: false } as const;
+    await this.commit(host, { kind: 'admit', peer, role: 'persistent', noVoter: false });
+    return peer;
+  }
+
+  /** Makes a change through a host's election, with the endorsements of both honest hosts. */
+  async commit({ node }: Host, change: Change): Promise<void> {
     const { clusterId, head: prev } = node.roster.view;
     const { ada, ben } = this.#cluster;
     const endorsements = [ada, ben].map(({ signer }) =>
       signEndorsement(clusterId, signer, { prev, change }),
     );
     await node.leadership.election.propose(change, undefined, endorsements);
-    return peer;
   }
 
   /** Removes a member through `host`, with the approval of the other honest host. */
