@@ -5,30 +5,14 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import type { HostClient } from './host-client.ts';
+import { type Cluster, hasUsers } from './cluster-users.ts';
 import { keyPath } from './key-requests.ts';
 import { KEY_NAME_HEADER, wrongKey } from './key-selection.ts';
 
-type Cluster = Pick<HostClient, 'unchecked'> & { readonly login?: unknown };
 /** Nothing is validated. The host explains a malformed request. */
 type Request = { readonly body?: unknown; readonly headers?: unknown };
 
 const CREATES_KEY = /^POST \/v1\/(?:ca|keys(?:\/import(?:-private)?)?)$/;
-
-/** The token of `bzzz agent --api` also acts as a user. */
-export const isUser = async (cluster: Cluster): Promise<boolean> =>
-  cluster.login !== undefined || (await cluster.unchecked('GET /v1/whoami')).user !== null;
-
-export async function hasUsers(cluster: Cluster): Promise<boolean> {
-  if (await isUser(cluster)) return true;
-  try {
-    return (await cluster.unchecked('GET /v1/access')).list !== null;
-  } catch (thrown) {
-    // Such a caller may not create keys either, and that refusal names the right route.
-    if (toBzzzError(thrown).code === 'UNAUTHORISED') return true;
-    throw thrown;
-  }
-}
 
 function constraintsOf(body: Record<string, unknown>): object {
   const { names, allow, nameConstraints = true, constraintEncoding = 'standard' } = body;

@@ -194,13 +194,18 @@ it('guards every new key once the cluster has users, unless told otherwise', asy
   await expect(init(STAFF)).rejects.toThrow('differs from the request in: guard');
 });
 
-it.each([
-  ['its invitation', { suspension: { cause: 'invitation' }, reports: new Map() }, { approvals: 0 }],
-  ['a peer', { reports: new Map([['b', { head: 'ab' }]]) }, { approvals: 0 }],
-  ['nobody', { reports: new Map([['b', { head: null }]]) }, undefined],
-])('chooses the guard on a host that knows of an access list from %s', (_, replica, guard) => {
-  const node = { accessLists: { replica } } as unknown as Node;
-  expect(newKeyRequest(node, {}).guard).toEqual(guard);
+it('refuses a default key on a host that lacks the access list of its inviter or a peer', () => {
+  const guardOn = (role: string, head: string | null, suspension?: object) => () => {
+    const replica = { suspension, reports: new Map([['b', { head }]]) };
+    const roster = { view: { members: new Map([['b', { role }]]) } };
+    return newKeyRequest({ accessLists: { replica }, roster } as unknown as Node, {}).guard;
+  };
+  expect(guardOn('persistent', 'ab')).toThrow('no access list');
+  expect(guardOn('persistent', null, { cause: 'invitation', inviter: 'b' })).toThrow('no access');
+  expect([guardOn('persistent', null)(), guardOn('observer', 'ab')()]).toEqual([
+    undefined,
+    undefined,
+  ]);
 });
 
 it('constrains a new root in the standard encoding, unless told otherwise', async () => {

@@ -114,8 +114,8 @@ it('refuses a key whose guard the serving host has dropped', async () => {
   const { hosts, bzzz } = await setUp();
   for (const host of hosts) {
     const { serve } = host;
-    host.serve = (request, response) =>
-      serve({ ...request, fields: { ...request.fields, guard: undefined } }, response);
+    host.serve = ({ fields: { guard: _, ...fields }, ...request }, response) =>
+      serve({ ...request, fields }, response);
   }
   expect((await bzzz('key create k')).stderr).toContain('differs from the request in: guard');
 });

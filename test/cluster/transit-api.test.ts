@@ -248,14 +248,14 @@ describe('key versions', () => {
     for (const path of [
       'decrypt/other',
       'decrypt/missing',
-      'decrypt/data,missing',
+      'decrypt/other,missing',
       'rewrap/other',
     ]) {
       expect((await write(path, body)).status, path).toBe(400);
       const { json } = await write(path, { batch_input: [body] });
       expect(json.data, path).toMatchObject({ batch_results: [{ error: expect.any(String) }] });
     }
-    for (const path of ['decrypt/other,data', 'decrypt/other%2Cdata'])
+    for (const path of ['decrypt/other,data', 'decrypt/other%2Cdata', 'decrypt/data,missing'])
       expect((await write(path, body)).json.data, path).toEqual({ plaintext: TEXT });
     const encrypted = (await write('encrypt/other,data', { plaintext: TEXT })).json.data;
     expect((await write('decrypt/other', encrypted)).json.data).toEqual({ plaintext: TEXT });

@@ -134,8 +134,7 @@ const getAuthority = operation({
   trust: 'confirmed',
   response: s.authority.extend({
     constraintEncoding: z.enum(CONSTRAINT_ENCODINGS).optional().meta({
-      description:
-        'Encoding of the name constraints in a new root. Always `standard` since release 0.7.',
+      description: 'Always `standard`. Only the command of 0.7 reads it.',
     }),
   }),
   async run({ node }, call) {

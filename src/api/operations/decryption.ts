@@ -15,7 +15,7 @@ import { toBase64 } from '../../base/base64.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { wrongKey } from '../../client/key-selection.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
@@ -45,7 +45,15 @@ function clientOf(
   names: readonly string[] | undefined,
 ): Caller {
   const { grant, caller, users, operationId, signal, body } = call;
-  const keyIds = names?.map((name) => node.party.findKey(name).keyId);
+  const keyIds = names?.flatMap((name) => {
+    try {
+      return node.party.findKey(name).keyId;
+    } catch (thrown) {
+      // A forgotten predecessor must not stop the other keys of a list from decrypting.
+      if (names.length > 1 && toBzzzError(thrown).code === 'NOT_FOUND') return [];
+      throw thrown;
+    }
+  });
   const permit: Caller['permit'] = (candidates) => {
     const named = candidates.filter(({ keyId }) => keyIds?.includes(keyId) ?? true);
     if (named.length === 0) throw wrongKey(names?.join(' or ') ?? '');

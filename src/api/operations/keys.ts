@@ -96,11 +96,24 @@ function describeSignature(
   return { details: { messageHash, ...options, ...outcome } };
 }
 
-/** A host that lacks the cluster's access list then refuses the key, instead of leaving it unguarded. */
-function hasUsers({ accessLists: { replica } }: Node): boolean {
-  const { current, suspension, reports } = replica;
-  if (current !== undefined || suspension?.cause === 'invitation') return true;
-  return [...reports.values()].some(({ head }) => head !== null);
+/**
+ * Returns the guard of a new key whose request does not choose one, or null if there are no users.
+ * @throws REFUSED_BY_POLICY if the cluster has an access list that this host lacks.
+ */
+function defaultGuard({ accessLists, roster }: Node): r.NewKeyBody['guard'] {
+  const { current, suspension, reports } = accessLists.replica;
+  if (current !== undefined) return { approvals: 0 };
+  const [reporter] =
+    [...reports].find(
+      ([peer, { head }]) => head !== null && roster.view.members.get(peer)?.role === 'persistent',
+    ) ?? [];
+  const source = suspension?.cause === 'invitation' ? suspension.inviter : reporter;
+  if (source === undefined) return null;
+  throw new BzzzError('REFUSED_BY_POLICY', 'cannot guard the key: this host has no access list', {
+    why: `${source} reports that the cluster has users`,
+    hint: 'run `bzzz doctor` on this host, or specify --no-guard',
+    details: { rule: 'list' },
+  });
 }
 
 /**
@@ -111,7 +124,7 @@ export function newKeyRequest<
   R extends Pick<r.NewKeyBody, 'participants' | 'requesters' | 'guard'>,
 >(
   node: Node,
-  { guard = hasUsers(node) ? { approvals: 0 } : null, ...request }: R,
+  { guard = defaultGuard(node), ...request }: R,
 ): Omit<R, 'guard'> & Pick<r.CreateKeyRequest, 'guard'> {
   const { participants, requesters } = request;
   const resolve = (name: string): string => resolvePeerIfKnown(node, name);

@@ -66,7 +66,8 @@ export function clusterCalls(
       return await connector.call('POST /v1/decrypt', { ...within(input), body });
     } catch (thrown) {
       const [key, ...predecessors] = input.predecessors;
-      if (key === undefined || toBzzzError(thrown).code !== 'NOT_DECRYPTABLE') throw thrown;
+      const { code } = toBzzzError(thrown);
+      if (key === undefined || (code !== 'NOT_DECRYPTABLE' && code !== 'NOT_FOUND')) throw thrown;
       return decrypt({ ...input, key, predecessors });
     }
   };
