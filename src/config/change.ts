@@ -3,8 +3,10 @@
  * the new text of the configuration file. The caller writes the file.
  * @module
  */
+import { stat } from 'node:fs/promises';
 import { BzzzError } from '../base/errors.ts';
 import { expectedValue, isDefaultWord } from '../base/setting.ts';
+import { shellQuote } from '../base/shell-quote.ts';
 import {
   type EffectiveConfig,
   hasSource,
@@ -49,7 +51,7 @@ export interface PlannedChange {
  * Validates a change and computes its result.
  * @param load loads the configuration, using `fileText` instead of the file's content if given.
  * @throws BAD_CONFIG for an unknown setting or a bad value; CONFLICT if a flag or environment
- * variable overrides the file, or if the setting needs a restart.
+ * variable overrides the file, if the setting needs a restart, or if all users could read a secret.
  */
 export async function planChange(
   change: SettingChange,
@@ -71,7 +73,9 @@ export async function planChange(
     });
   }
   const file = before.config.configFile;
-  const old = (await readConfigFile(file, isGiven(before, 'configFile'))) ?? '';
+  const stored = await readConfigFile(file, isGiven(before, 'configFile'));
+  if (stored !== undefined && value !== null && !change.temporary) await checkPrivate(key, file);
+  const old = stored ?? '';
   const parsed = { text: old, document: await documentOf(file, old) };
   const without = withoutSetting(parsed, yaml);
   const wasInFile = without !== old;
@@ -93,6 +97,15 @@ export function describeChange({ key, wasInFile, before, after }: PlannedChange)
     wasInFile: wasInFile && !wasDefault,
     now: effectiveText(after, key) || SETTINGS[key].defaultText,
   };
+}
+
+/** @throws CONFLICT if the setting is secret, and all users can read the file. */
+async function checkPrivate(key: SettingKey, file: string): Promise<void> {
+  const { yaml, type } = SETTINGS[key];
+  if (!type.isSecret || ((await stat(file)).mode & 0o004) === 0) return;
+  throw new BzzzError('CONFLICT', `${yaml} is secret, but all users can read ${file}`, {
+    hint: `run \`chmod o-r ${shellQuote(file)}\`; for the packaged service, first give the file to the group bzzz`,
+  });
 }
 
 /** @throws BAD_CONFIG if the value does not parse. */

@@ -66,16 +66,20 @@ async function type(line: string): Promise<string> {
 const backIn = (printed: string): string => /to undo, run: bzzz (.*)\n$/.exec(printed)?.[1] ?? '';
 
 describe('config set', () => {
-  it('reads a secret from stdin, and warns if all users can read the file', async () => {
+  it('reads a secret from stdin, and saves it only in a file that others cannot read', async () => {
     await daemon('');
+    const save = () =>
+      inProcess(['config', 'set', 'notify.url', '-'], {
+        home: h.dir,
+        env: { BZZZ_CONTROL_SOCKET: h.path },
+        input: '\ufeffhttp://127.0.0.1:9/hook \r\n',
+      });
     chmodSync(file, 0o644);
-    const ran = await inProcess(['config', 'set', 'notify.url', '-'], {
-      home: h.dir,
-      env: { BZZZ_CONTROL_SOCKET: h.path },
-      input: '\ufeffhttp://127.0.0.1:9/hook \r\n',
-    });
+    expect((await save()).stderr).toContain('notify.url is secret, but all users can read');
+    expect(readFileSync(file, 'utf8')).toBe('');
+    chmodSync(file, 0o640);
+    expect(await save()).toMatchObject({ code: 0 });
     expect(readFileSync(file, 'utf8')).toBe('notify.url: http://127.0.0.1:9/hook\n');
-    expect(ran.stderr).toContain('is readable by all users');
   });
 
   it('waits for the lock, and keeps the edit of its holder', async () => {

@@ -3,7 +3,6 @@
  * @module
  */
 
-import { stat } from 'node:fs/promises';
 import { HIDDEN } from '../../base/setting-values.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import type { SettingChange } from '../../config/change.ts';
@@ -55,18 +54,6 @@ async function set(
   const value = given === '-' && isSecret(key) ? await readValue(context) : given;
   const { afterRestart = false, temporary = false } = options;
   const changed = await change(context, { key, value: value ?? null, afterRestart, temporary });
-  if (
-    value !== undefined &&
-    isSecret(key) &&
-    changed.file !== null &&
-    !(await context.isRemote())
-  ) {
-    // A user who cannot inspect the file is not one of its readers.
-    const found = await stat(changed.file).catch(() => undefined);
-    if (found !== undefined && (found.mode & 0o004) !== 0) {
-      context.warn([`${changed.key} is secret, but ${changed.file} is readable by all users`]);
-    }
-  }
   context.result(changed, (done) => {
     const text = value === undefined ? unsetText(done) : setText(done);
     const isWritten = done.file !== null && (value !== undefined || done.wasInFile);
