@@ -48,7 +48,7 @@ export interface ReadOptions {
    */
   readonly consistent?: boolean;
   /**
-   * For an ordinary read on a host that may have missed writes: whether a quorum read has fetched
+   * For a stale read on a host that may have missed writes: whether a quorum read has fetched
    * the address's versions. If it is false, the result is stale.
    */
   readonly caughtUp?: boolean;

@@ -149,7 +149,7 @@ export function contentUnreachable(address: ConcreteAddress): BzzzError {
   });
 }
 
-/** The same for an ordinary read. `details.version` tells it from a file that does not exist. */
+/** The same for a stale read. `details.version` tells it from a file that does not exist. */
 export function contentMissing(address: ConcreteAddress, { seq }: VersionMetadata): BzzzError {
   return new BzzzError('NOT_FOUND', `the content of ${format(address)} was not found`, {
     why: `version ${seq} exists, but no reachable host has its content`,

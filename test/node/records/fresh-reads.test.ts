@@ -23,10 +23,14 @@ const BUILT_IN = 'ucxl://shared:notes@lab:handbook/built-in';
 const never = () => new Promise<never>(() => {});
 
 /** Host `a` reads. It has version 1, and has missed version 2 without noticing. */
-async function setup(backend: Backend = 'hybrid', mayFallBack = false) {
+async function setup(
+  backend: Backend = 'hybrid',
+  mayFallBack = false,
+  limits: Parameters<TestLan['add']>[1] = {},
+) {
   const lan = new TestLan();
   const { clock } = lan;
-  const [a, b, c] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
+  const [a, b, c] = [await lan.add('a', limits), await lan.add('b'), await lan.add('c')];
   const self = a.signer.peerId;
   await putText(b, 'old');
   await lan.syncAll();
@@ -391,6 +395,26 @@ describe('an observer', () => {
     await lan.syncAll();
     expect(await c.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 4 });
   });
+
+  it('does not count for a listing while a sync has skipped its versions', async () => {
+    const { lan, a, b, c, list, apart } = await setup();
+    await apart(() => putText(b, 'before the upgrade', QUORUM));
+    lan.observers.add(b.signer.peerId);
+    lan.cut = (from, to) => [from, to].includes(c.signer.peerId);
+    await lan.runUntilSettled(a.exchange.antiEntropy.sync(b.signer.peerId));
+    await expect(list()).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    lan.cut = () => false;
+    expect(await list()).toMatchObject([{ seq: 3 }]);
+  });
+});
+
+it("a host without space for a file's latest version says so to readers and writers", async () => {
+  let maxBytes = 1_000_000;
+  const { lan, a, read } = await setup('hybrid', false, { maxBytes: () => maxBytes });
+  maxBytes = 1;
+  const full = { code: 'TOO_LARGE' };
+  await expect(read({})).rejects.toMatchObject(full);
+  await expect(lan.runUntilSettled(putText(a, 'x', QUORUM))).rejects.toMatchObject(full);
 });
 
 describe('a stale read', () => {

@@ -60,8 +60,8 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: 'src/ucxl/versions/writer.ts',
-        snippet: '(await exchange.catchUp.quorum.readMembers(at)).ofMembers',
-        replacement: 'true',
+        snippet: 'await exchange.catchUp.quorum.readMembers(at)',
+        replacement: '{ ofMembers: true, quotaError: undefined }',
       },
     ],
     expects: ['A12'],

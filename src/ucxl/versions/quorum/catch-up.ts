@@ -31,7 +31,7 @@ import { parseSeries } from '../../parse.ts';
 import type { ContentStore } from '../store/content-store.ts';
 import type { Version } from '../store/version.ts';
 import type { VersionAntiEntropy } from '../sync/anti-entropy.ts';
-import type { PullReplicatorDeps } from '../sync/pull-replicator.ts';
+import type { Arrival, PullReplicatorDeps } from '../sync/pull-replicator.ts';
 import type { ReceiveBuffer } from '../sync/receive-buffers.ts';
 import { syncDisabled, VersionSyncClient } from '../sync/sync-client.ts';
 import { MAX_WANTS } from '../sync/wire.ts';
@@ -154,12 +154,13 @@ export class CatchUp {
 
   /**
    * Fetches every version of an address that a majority has acknowledged.
-   * @throws NO_QUORUM if too few hosts respond.
+   * @throws NO_QUORUM if too few hosts respond; TOO_LARGE if this host has no space for one.
    */
   async forRead(at: string, scope?: ReadScope): Promise<ReadResult> {
     if (this.#deps.isEnabled() || this.#members.length < 2) {
       const result = await this.quorum.read(at, scope);
       if (result.ofMembers && (result.ofVoters || !isShared(parseSeries(at)))) return result;
+      if (result.quotaError !== undefined) throw result.quotaError;
     }
     throw new BzzzError('NO_QUORUM', 'too few hosts responded');
   }
@@ -317,7 +318,7 @@ export class CatchUp {
   async #askEach(
     peers: () => readonly PeerId[],
     ms: number,
-    ask: (client: VersionSyncClient) => Promise<void>,
+    ask: (client: VersionSyncClient) => Promise<unknown>,
     isEnough: (finished: number) => boolean | Promise<boolean>,
   ): Promise<void> {
     const { clock, log } = this.#deps;
@@ -362,22 +363,29 @@ export class CatchUp {
   /**
    * Fetches versions and their ancestors from one peer. Gives up without an error after `ms`.
    * @param received is called for each version with a valid signature, even if it is not stored.
+   * @returns the error of a quota that refused a version.
    */
   async backfillFrom(
     peer: PeerId,
     ids: readonly VersionId[],
     ms = BACKFILL_TIMEOUT_MS,
     received?: (version: Version, from: PeerId) => void,
-  ): Promise<void> {
+  ): Promise<BzzzError | undefined> {
     const { clock, buffers, log } = this.#deps;
     const controller = new AbortController();
     const cancel = clock.after(Math.max(0, ms), () => controller.abort(syncDisabled()));
     try {
       const client = new VersionSyncClient(this.#deps, peer, controller.signal);
-      await buffers.use(peer, (buffer) => this.#backfill(client, ids, buffer, received));
+      const arrivals = await buffers.use(peer, (buffer) =>
+        this.#backfill(client, ids, buffer, received),
+      );
+      return arrivals
+        .flatMap(({ admission }) => (admission.state === 'refused' ? [admission.reason] : []))
+        .find(({ code }) => code === 'TOO_LARGE');
     } catch (thrown) {
       // Regular replication delivers the versions later.
       log.debug({ peer, error: errorText(thrown) }, 'failed to fetch the versions of an address');
+      return undefined;
     } finally {
       cancel();
     }
@@ -389,7 +397,7 @@ export class CatchUp {
     heads: readonly VersionId[],
     buffer: ReceiveBuffer,
     received?: (version: Version, from: PeerId) => void,
-  ): Promise<void> {
+  ): Promise<readonly Arrival[]> {
     const { store, verify, add } = this.#deps;
     const seen = new Set<VersionId>();
     let wanted: VersionId[] = [];
@@ -413,13 +421,13 @@ export class CatchUp {
       }
       const covered = new Set([...ids.slice(0, response.done), ...versions.map(({ id }) => id)]);
       wanted = wanted.filter((id) => !covered.has(id));
-      if (!versions.every((version) => buffer.add(version))) return;
+      if (!versions.every((version) => buffer.add(version))) return [];
       for (const { parents } of versions) {
         await want(parents);
-        if (seen.size > MAX_BACKFILL_VERSIONS) return;
+        if (seen.size > MAX_BACKFILL_VERSIONS) return [];
       }
     }
-    await add(buffer.versions(), client.peer);
+    return add(buffer.versions(), client.peer);
   }
 }
 

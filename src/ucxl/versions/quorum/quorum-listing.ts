@@ -3,7 +3,8 @@
  * majority has, and the write-back phase ensures that a majority has what the listing shows.
  *
  * Both phases compare range digests, so hosts with the same versions exchange one small message.
- * Otherwise the cost depends on the number of recent writes, and never on the size of the store.
+ * Otherwise this host reads a peer's feed from its last position, or from the start if it has none.
+ * A peer does not count if that takes more than 5 s, and the next listing continues from there.
  * This does not use anti-entropy's syncs, because they take turns and also fetch contents.
  * @module
  */
@@ -36,7 +37,7 @@ export interface QuorumListingDeps
     Pick<SyncDeps, 'direct' | 'log' | 'isEnabled'> {
   readonly store: VersionStore;
   readonly catchUp: Pick<CatchUp, 'quorum' | 'backfillFrom' | 'settle'>;
-  readonly antiEntropy: Pick<VersionAntiEntropy, 'quotaErrorFor'>;
+  readonly antiEntropy: Pick<VersionAntiEntropy, 'quotaErrorFor' | 'hasSkipped'>;
 }
 
 /** Waits until a quorum has these latest versions. @throws NO_QUORUM; DISK_FAILED. */
@@ -89,9 +90,9 @@ export class QuorumListing {
       const body = encodeListRequest({ bytes: [], after: null });
       const response = decodeListResponse(await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS));
       if (differingRanges(response.sums, store.digests).length === 0) return response;
-      // Anti-entropy's cursor has passed the versions that exceeded a quota.
-      const hasSkipped = antiEntropy.quotaErrorFor(peer) !== undefined;
-      return !hasSkipped && (await this.#follow(peer)) ? response : undefined;
+      const hasFollowed = await this.#follow(peer);
+      // Check this last, because a sync can move the cursor at any time.
+      return hasFollowed && !(await antiEntropy.hasSkipped(peer)) ? response : undefined;
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to query host for its versions');
       return undefined;

@@ -11,7 +11,7 @@
  * @module
  */
 import type { PeerId, VersionId } from '../../../base/brands.ts';
-import { errorText } from '../../../base/errors.ts';
+import { type BzzzError, errorText } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import {
   type Configurations,
@@ -37,8 +37,12 @@ export interface QuorumReaderDeps extends Pick<SyncDeps, 'clock' | 'log' | 'dire
   readonly store: Pick<VersionStore, 'has'>;
   readonly roster: () => Configurations;
   readonly status: () => SyncStatus;
-  /** Fetches versions and their ancestors from a peer, for at most `ms`. */
-  readonly backfill: (peer: PeerId, ids: readonly VersionId[], ms: number) => Promise<void>;
+  /** See `CatchUp.backfillFrom`. */
+  readonly backfill: (
+    peer: PeerId,
+    ids: readonly VersionId[],
+    ms: number,
+  ) => Promise<BzzzError | undefined>;
   /** Whether this host has completed its first syncs. */
   readonly hasCaughtUp: () => boolean;
   /** Whether this host started so recently that more peers are likely to connect. */
@@ -54,6 +58,8 @@ export interface Majorities {
 export interface ReadResult extends Majorities {
   /** Returns the peers that listed a version among their heads. */
   holdersOf(id: VersionId): Responders;
+  /** Set if a peer did not count because this host has no space for its versions. */
+  readonly quotaError: BzzzError | undefined;
 }
 
 /** The hosts that have responded, with what they sent. */
@@ -106,9 +112,11 @@ export class QuorumReader {
   }
 
   async #read(at: string, scope: ReadScope, votersWaitMs: number): Promise<ReadResult> {
-    const fetch = (peer: PeerId) => this.#fetch(peer, at, scope);
+    const quotaErrors: BzzzError[] = [];
+    const fetch = (peer: PeerId) => this.#fetch(peer, at, scope, quotaErrors);
     const { respondersWith, ...reached } = await this.gather(fetch, votersWaitMs);
-    return { ...reached, holdersOf: (id) => respondersWith(({ ids }) => ids.includes(id)) };
+    const holdersOf = (id: VersionId) => respondersWith(({ ids }) => ids.includes(id));
+    return { ...reached, holdersOf, quotaError: quotaErrors[0] };
   }
 
   /**
@@ -183,7 +191,12 @@ export class QuorumReader {
   }
 
   /** @returns the peer's response, if all of its heads are now stored here. */
-  async #fetch(peer: PeerId, at: string, scope: ReadScope): Promise<ListResponse | undefined> {
+  async #fetch(
+    peer: PeerId,
+    at: string,
+    scope: ReadScope,
+    quotaErrors: BzzzError[],
+  ): Promise<ListResponse | undefined> {
     const { direct, backfill, log } = this.#deps;
     try {
       const copies = scope === 'history';
@@ -191,7 +204,8 @@ export class QuorumReader {
       const response = decodeListResponse(await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS));
       const ids = response.ids.slice(0, MAX_HEADS + (copies ? MAX_COPIES : 0));
       if (await hasAll(this.#deps.store, ids)) return { ...response, ids };
-      await backfill(peer, ids, TIMEOUT_MS);
+      const quotaError = await backfill(peer, ids, TIMEOUT_MS);
+      if (quotaError !== undefined) quotaErrors.push(quotaError);
       return (await hasAll(this.#deps.store, ids)) ? { ...response, ids } : undefined;
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to query host for its versions');

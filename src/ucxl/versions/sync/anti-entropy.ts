@@ -232,6 +232,11 @@ export class VersionAntiEntropy {
     return this.#replicator.quotaErrorFor(peer);
   }
 
+  /** Whether the cursor of a peer's feed has passed versions that this host still lacks. */
+  async hasSkipped(peer: PeerId): Promise<boolean> {
+    return this.quotaErrorFor(peer) !== undefined || this.#replicator.hasGapsOf(peer);
+  }
+
   async #sync(peer: PeerId): Promise<boolean> {
     const { clock, store, syncPeers } = this.#deps;
     if (this.#isStopped || !syncPeers().includes(peer)) return false;
