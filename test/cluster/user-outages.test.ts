@@ -9,6 +9,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { haveVoters } from '../support/election.ts';
 import { freePort } from '../support/free-port.ts';
 import { lacks } from '../support/programs.ts';
 import { protect } from '../support/recovery.ts';
@@ -249,6 +250,8 @@ describe.skipIf(lacksSsh() || lacks('sops') || lacks('vault'))('a user of guarde
     await office.json([...replace, '--timeout', '120s']);
     for (const node of [cellar, office, shed]) await holdsAllKeys(node, 3);
     await expectAllToolsWork();
+    // Reading a file needs a majority of the voters.
+    await haveVoters([cellar, office, shed], 3);
     await cellar.kill();
     await expectAllToolsWork();
     // `--endpoint` accepts only the hosts in her link, so leave the new host as the only choice.
