@@ -1,7 +1,7 @@
 /**
- * The consistency of file requests, for the library and the API agent. They name the defaults in
- * each request, because a daemon of the previous release has weaker ones. It then either honors the
- * request or rejects it. Pure.
+ * The consistency of file requests, for the library, the API agent and the command with a login. They
+ * name the defaults in each request, because a daemon of 0.7 has weaker ones. It then either honors
+ * the request or rejects it. Pure.
  * @module
  */
 import type { BzzzError } from '../base/errors.ts';
@@ -15,6 +15,8 @@ export const isFileAddress = (address: unknown): boolean =>
 const READ = /^GET \/v1\/records\/(?:get|resolve|content|history|navigate|discover|query)$/;
 const WRITE = /^(?:POST \/v1\/records\/(?:put|post)|DELETE \/v1\/records)$/;
 
+export const isFileRead = (route: string): boolean => READ.test(route);
+
 /** Returns the query parameters that spell out the defaults of a request. */
 export function explicitDefaults(
   route: string,
@@ -23,7 +25,7 @@ export function explicitDefaults(
 ): Readonly<Record<string, string>> {
   if (WRITE.test(route))
     return (query.ack ?? body.ack ?? query.optimistic) === undefined ? { ack: 'quorum' } : {};
-  const isDefault = READ.test(route) && (query.consistent ?? query.stale) === undefined;
+  const isDefault = isFileRead(route) && (query.consistent ?? query.stale) === undefined;
   return isDefault && isFileAddress(query.address ?? 'ucxl://any:') ? { consistent: 'true' } : {};
 }
 

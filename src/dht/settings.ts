@@ -32,7 +32,7 @@ export const DHT_SETTINGS = {
     'BZZZ_FALLBACK_ON_ERROR',
     optional(is.bool),
     undefined,
-    'Fall back to the local store when the network fails (true selects hybrid, false dht, and auto follows dht.backend). With true, files also work without a quorum',
+    'With true, files work without a quorum, and records fall back to the local store when the network fails (hybrid). With false, neither does (dht). With auto, files need a quorum, and records follow dht.backend',
     { defaultWord: 'auto', live: true },
   ),
   fallbackThresholdErrors: defineSetting(

@@ -71,7 +71,7 @@ describe('a page with a conflict', () => {
   it.each(['get --stale', 'resolve'])('causes a warning in %s', async (command) => {
     await conflict();
     const args = [...command.split(' '), PAGE];
-    const warning = expect.stringContaining('has 1 conflicting version');
+    const warning = expect.stringContaining('has 2 conflicting versions');
     expect(await run(args)).toMatchObject({ code: 0, stderr: warning });
     const { stdout } = await run([...args, '--json']);
     expect(JSON.parse(stdout)).toMatchObject({ conflicts: 1, warnings: [warning] });

@@ -131,6 +131,29 @@ it.each([
   expect(stderr).toContain(message);
 });
 
+it('a login asks for a quorum, which a host of 0.7 would not require', async () => {
+  const { bzzz, requests } = await setUp({ history: [[]] });
+  await bzzz('put page -');
+  await bzzz('history page');
+  await bzzz('history page --stale');
+  expect(requests('put')).toMatchObject([{ fields: { ack: 'quorum' } }]);
+  const sent = requests('history').map(({ fields }) => fields.consistent);
+  expect(sent.sort()).toEqual(['false', 'true']);
+});
+
+it('a host of 0.7 lists files only with --stale', async () => {
+  const { a, b, bzzz } = await setUp({});
+  for (const host of [a, b]) {
+    host.serve = ({ fields }) => {
+      if (fields.consistent === undefined) return { found: [], partial: false, next: null };
+      const details = { wants: 'no field named consistent' };
+      throw new BzzzError('BAD_REQUEST', 'unknown field', { details });
+    };
+  }
+  expect((await bzzz('ls')).stderr).toContain('cannot list files consistently');
+  expect((await bzzz('ls --stale')).code).toBe(0);
+});
+
 it('the library requires a bare content hash', () => {
   expect(() => pinnedAddress(FILE_ROOT, `${pin}/secrets/db#`)).toThrow('invalid content hash');
 });

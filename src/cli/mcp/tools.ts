@@ -8,7 +8,7 @@ import { BITCOIN_NETWORKS } from '../../formats/types.ts';
 import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
 import { isPlainPath } from '../../ucxl/file-paths.ts';
 import { newFileArgument, withFileArgument } from '../commands/content/directories.ts';
-import { withStaleReads } from '../commands/content/read.ts';
+import { STALE } from '../commands/content/read.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { patternArgument, withPath } from '../terminal/file-arguments.ts';
 import type { McpSignRequests } from './sign-requests.ts';
@@ -51,10 +51,7 @@ const path = z
   .string()
   .optional()
   .describe('Derivation path, such as m/0/7; by default, the key itself');
-const stale = z
-  .boolean()
-  .optional()
-  .describe("Accept this host's copy, which needs no quorum and may be out of date");
+const stale = z.boolean().optional().describe(STALE[1]);
 const pending = z.looseObject({ status: z.literal('pending') });
 
 interface ContentResponse {
@@ -81,7 +78,7 @@ const atFile = <T>(client: ControlClient, text: string, use: (address: string) =
   isPlainPath(text) ? withFileArgument(client, text, use, USE_FIND) : use(text);
 
 const readerFor = (client: ControlClient, input: { readonly stale?: boolean | undefined }) =>
-  input.stale ? withStaleReads(client) : client;
+  input.stale ? client.withConsistency(false) : client;
 
 export const TOOLS: readonly Tool[] = [
   tool({

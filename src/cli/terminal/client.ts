@@ -16,6 +16,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { type ProgressDeadline, progressDeadline } from '../../base/progress-deadline.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
+import { explicitDefaults, isFileRead, rejectsConsistent } from '../../client/consistent-reads.ts';
 import { isChecked, keyFieldOf, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
@@ -65,8 +66,8 @@ export interface ClientOptions {
   readonly failover?: Failover | undefined;
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Added to the query of every read of files. */
-  readonly readQuery?: ClientCall['query'];
+  /** Whether reads of files need a quorum. By default, the daemon or the login decides. */
+  readonly consistent?: boolean;
   /** The timeout of one call. */
   readonly timeoutMs: number;
   /** Whether a transfer extends the timeout of any call, and not only of one with `onProgress`. */
@@ -101,8 +102,6 @@ export interface ControlEvent {
 
 type Method = 'GET' | 'POST' | 'DELETE';
 
-const FILE_READ = /^\/v1\/records\/(?:get|resolve|content|history|discover|query)$/;
-
 const OCTETS = 'application/octet-stream';
 
 /** The delay between connection attempts. */
@@ -120,6 +119,12 @@ const STREAM_OPEN_MS = 30_000;
  */
 const GROUP_HINT =
   'check the service with `sudo systemctl status bzzz`, or use `sudo bzzz` to bypass the group socket';
+
+const noConsistentListing = (): BzzzError =>
+  new BzzzError('BAD_REQUEST', 'cannot list files consistently', {
+    why: 'the host runs release 0.7, which lists only its own copy',
+    hint: 'upgrade the hosts, or accept that copy with --stale (--ack local for a write)',
+  });
 
 /** Each call opens its own connection. */
 export class ControlClient implements HostClient {
@@ -219,9 +224,17 @@ export class ControlClient implements HostClient {
     });
   }
 
-  /** Returns a client for the same daemon whose reads of files have these query parameters. */
-  withReadQuery(readQuery: ClientCall['query']): ControlClient {
-    return new ControlClient({ ...this.#options, readQuery });
+  /** Returns a client for the same daemon whose reads of files need a quorum, or need none. */
+  withConsistency(consistent: boolean): ControlClient {
+    return new ControlClient({ ...this.#options, consistent });
+  }
+
+  /** A login names the defaults, because it could otherwise fail over to a host of 0.7. */
+  #queryOf(route: string, { query, json }: ClientCall): NonNullable<ClientCall['query']> {
+    const { consistent } = this.#options;
+    if (consistent !== undefined && isFileRead(route))
+      return { consistent: `${consistent}`, ...query };
+    return { ...query, ...(this.login && explicitDefaults(route, query, Object(json))) };
   }
 
   /**
@@ -306,7 +319,13 @@ export class ControlClient implements HostClient {
    * @throws the daemon's error, DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT or INTERRUPTED.
    */
   async call<T>(method: Method, path: string, call: ClientCall = {}): Promise<T> {
-    return parseBody(await this.text(method, path, call)) as T;
+    const text = await this.text(method, path, call).catch((thrown: unknown) => {
+      if (!(thrown instanceof BzzzError && rejectsConsistent(thrown))) throw thrown;
+      if (this.#options.consistent !== false) throw noConsistentListing();
+      // All listings of 0.7 are stale.
+      return this.text(method, path, { ...call, query: { ...call.query, consistent: undefined } });
+    });
+    return parseBody(text) as T;
   }
 
   /**
@@ -631,7 +650,7 @@ export class ControlClient implements HostClient {
     signal: AbortSignal,
   ): Promise<IncomingMessage> {
     const headers = { ...this.#options.headers, ...call.headers, ...ownHeaders };
-    const query = { ...(FILE_READ.test(path) && this.#options.readQuery), ...call.query };
+    const query = this.#queryOf(`${method} ${path}`, call);
     const outgoing = encodeRequest(method, path, { ...call, query }, headers, signal);
     const { socketPath, endpoint, dataDir, connectRetryMs = 0 } = this.#options;
     if (endpoint !== undefined) {

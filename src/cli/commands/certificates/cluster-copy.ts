@@ -12,7 +12,7 @@ import { sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { comparableName } from '../../../ca/x509/names.ts';
 import type { ControlClient } from '../../terminal/client.ts';
-import { collectChunks, streamContent, withPin, withStaleReads } from '../content/read.ts';
+import { collectChunks, streamContent, withPin } from '../content/read.ts';
 import { MAX_FILE_BYTES } from './x509-files.ts';
 
 /** A token needs `write:` for this pattern to update the copies. */
@@ -135,7 +135,7 @@ export class ClusterCopy {
       if (code === 'NO_QUORUM' && !this.#isOffline) {
         // A revocation must not wait for a quorum. `write` reports that it had none.
         this.#isOffline = true;
-        this.#client = withStaleReads(this.#client);
+        this.#client = this.#client.withConsistency(false);
         return this.#heads();
       }
       // If this host merely has not heard of the copy, the conditional write fails.

@@ -26,14 +26,7 @@ import {
 } from './directories.ts';
 import { findVersion, timeOption } from './find-version.ts';
 import { contentHashOf, localPath, unreadable } from './local-files.ts';
-import {
-  conflictError,
-  isSameStream,
-  openContent,
-  type ReadFlags,
-  withPin,
-  withStaleReads,
-} from './read.ts';
+import { conflictError, isSameStream, openContent, type ReadFlags, withPin } from './read.ts';
 
 interface TreeOptions extends ReadFlags {
   readonly out: string;
@@ -71,7 +64,7 @@ export async function getTree(
   if ((time === undefined ? sources : listing.files).length === 0)
     throw await missingDirectory(client, directory);
   // The listing has chosen each content by its hash, so reading it needs no quorum.
-  const reader = withStaleReads(client);
+  const reader = client.withConsistency(false);
   const items: Item[] = [];
   const skipped: Problem[] = [];
   for (const source of sources) {

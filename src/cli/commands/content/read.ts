@@ -16,6 +16,7 @@ import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { displayName, withSelector } from '../../terminal/file-arguments.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 import type { ClientCall } from '../../terminal/routes.ts';
 
 export interface ContentQuery {
@@ -38,22 +39,14 @@ export const CONSISTENT = [
   'Require a quorum even if the host is set to work offline',
 ] as const;
 
-export const withStaleReads = (client: ControlClient): ControlClient =>
-  client.withReadQuery({ stale: 'true' });
-
 /** Returns a client whose reads of files obey the flags. @throws BAD_USAGE. */
 export async function readingClient(
   context: Context,
   { stale, consistent }: ReadFlags,
 ): Promise<ControlClient> {
-  if (stale && consistent) {
-    throw new BzzzError('BAD_USAGE', '--stale cannot be used with --consistent', {
-      hint: 'remove one of them',
-    });
-  }
+  if (consistent) refuseOptions({ stale }, 'with --consistent');
   const client = await context.client({ waitForStart: true });
-  if (stale) return withStaleReads(client);
-  return consistent ? client.withReadQuery({ consistent: 'true' }) : client;
+  return stale || consistent ? client.withConsistency(!stale) : client;
 }
 
 /** For a command that finds conflicts in a listing. The daemon refuses the read of a single file. */
@@ -78,7 +71,7 @@ export function reportConflicts(
 ): { readonly conflicts?: number; readonly warnings?: readonly string[] } {
   if (conflicts === undefined) return {};
   const warnings = [
-    `${address} has ${counted(conflicts, 'conflicting version')}; \`bzzz history\` lists all versions, and \`bzzz edit\` merges them`,
+    `${address} has ${counted(conflicts + 1, 'conflicting version')}; \`bzzz history\` lists all versions, and \`bzzz edit\` merges them`,
   ];
   context.warn(warnings);
   return { conflicts, warnings };

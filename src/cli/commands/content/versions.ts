@@ -46,12 +46,12 @@ export const REQUEST = [
   'Idempotency key; a write that is repeated with the same key, on any host, is applied once',
 ] as const;
 
-/** A command whose writes need no quorum does not need one for the reads before them either. */
+/** A command whose writes work offline also reads this host's copy before them. */
 export const writingClient = (
   context: Context,
   { ack, optimistic }: WriteFlags,
 ): Promise<ControlClient> =>
-  readingClient(context, { stale: ack === undefined ? optimistic === true : ack !== 'quorum' });
+  readingClient(context, { stale: ack === undefined ? optimistic === true : ack === 'local' });
 
 /** @throws BAD_USAGE for the options that identify a single write. */
 export function requireTreeFlags({ ifVersion, request }: WriteFlags): void {
