@@ -87,7 +87,7 @@ it.each([
   [['note', '--yes', 'other'], 'does not match the name of the file'],
   [['old'], 'bzzz rm -r --purge old/'],
   [['-r', '/'], 'it is the root of the file store'],
-  [['note', '--if-version', '1'], 'cannot be combined'],
+  [['note', '--if-version', '1'], '--if-version cannot be used with --purge'],
   [['--list'], 'needs the path'],
   [[`bafkrei${'a'.repeat(52)}`], 'needs the path'],
 ])('purges nothing for %j', async (args, message) => {

@@ -4,7 +4,6 @@
  */
 
 import { counted } from '../../base/counted.ts';
-import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { forEachConcurrently } from '../../base/worker-pool.ts';
 import type { PurgeResponse } from '../../schemas/purge-schemas.ts';
@@ -13,6 +12,7 @@ import { confirm, type Prompt } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { addressRows, displayName, withPath } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
+import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields } from '../terminal/text.ts';
 import { listingWarnings, waitingForRateLimit } from './content/batch.ts';
 import {
@@ -49,11 +49,7 @@ export async function purgeArgument(
   flags: PurgeFlags,
 ): Promise<void> {
   const { ifVersion, request, recursive } = flags;
-  if (ifVersion !== undefined || request !== undefined) {
-    throw new BzzzError('BAD_USAGE', '--purge cannot be combined with --if-version or --request', {
-      why: 'a purge applies to all versions and all hosts, and can safely be repeated',
-    });
-  }
+  refuseOptions({ ifVersion, request }, 'with --purge');
   const tree = recursive === true ? await treeToRemove(client, text, flags, true) : undefined;
   if (tree !== undefined) {
     context.warn([...listingWarnings(tree)]);
