@@ -10,6 +10,7 @@ import { toBase64 } from '../../../src/base/base64.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { issuePass } from '../../../src/mpc/protection/pass.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
+import { entriesFrom } from '../../../src/roster/chain.ts';
 import { signEndorsement } from '../../../src/roster/endorsement.ts';
 import type { Change } from '../../../src/roster/entry.ts';
 import { systemRandom } from '../../../src/system/system.ts';
@@ -41,6 +42,10 @@ function heldBy(holders: readonly Host[]): object {
   const participants = holders.map(({ peerId }) => peerId);
   return { threshold: 2, participants, composition: Object.fromEntries(roles) };
 }
+
+/** A change returns when one host has its entry, but both endorsers need the newest. */
+const catchUp = ({ node: { roster } }: Host, { node: source }: Host): Promise<number> =>
+  roster.extend(entriesFrom(source.roster.chain, roster.view.epoch + 1));
 
 export class Services {
   readonly #cluster: Cluster;
@@ -169,19 +174,22 @@ export class Services {
   }
 
   /** Makes a change through a host's election, with the endorsements of both honest hosts. */
-  async commit({ node }: Host, change: Change): Promise<void> {
-    const { clusterId, head: prev } = node.roster.view;
+  async commit(host: Host, change: Change): Promise<void> {
     const { ada, ben } = this.#cluster;
+    await catchUp(host, host === ada ? ben : ada);
+    const { clusterId, head: prev } = host.node.roster.view;
     const endorsements = [ada, ben].map(({ signer }) =>
       signEndorsement(clusterId, signer, { prev, change }),
     );
-    await node.leadership.election.propose(change, undefined, endorsements);
+    await host.node.leadership.election.propose(change, undefined, endorsements);
   }
 
   /** Removes a member through `host`, with the approval of the other honest host. */
   async remove(host: Host, peer: PeerId): Promise<void> {
     const { ada, ben } = this.#cluster;
-    await approve(host === ada ? ben : ada, 'remove', peer);
+    const other = host === ada ? ben : ada;
+    await catchUp(other, host);
+    await approve(other, 'remove', peer);
     if (host.node.roster.view.members.has(peer))
       await host.call('POST', '/v1/roster/remove', { peer });
   }
