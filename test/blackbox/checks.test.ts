@@ -186,8 +186,15 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       put('h1 3', null, 2),
       put('h2 3', null, 2),
     ],
-    good: [[final([['a'], [null]])]],
-    bad: [[final([['a', 'a']])], [final([['a'], [null, null]])]],
+    good: [
+      [final([['a'], [null]])],
+      [put('h3 1', 'b', 1), put('h1 4', 'c', LOST, { ifVersion: 1 }), final([['a', 'b'], ['a']])],
+    ],
+    bad: [
+      [final([['a', 'a']])],
+      [final([['a'], [null, null]])],
+      [put('h3 1', 'b', 1), final([['a', 'b'], ['a']])],
+    ],
   },
   'retry-result': {
     given: [quorum('h1 1', 'a', 1)],

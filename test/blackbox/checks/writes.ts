@@ -37,6 +37,17 @@ export const dataKept: Check = function* (history) {
   }
 };
 
+/** Whether a host stored the winner of a tie again, when it refused a conditional write. */
+function breaksTie(one: Version, versions: readonly Version[], writes: readonly Write[]): boolean {
+  const number = one.version - 1;
+  const tied = versions.filter(({ id, version }) => version === number && one.parents.includes(id));
+  return (
+    one.parents.length > 1 &&
+    tied.some(({ value }) => value === one.value) &&
+    writes.some(({ ifVersion }) => ifVersion === number)
+  );
+}
+
 export const writeOnce: Check = function* (history) {
   for (const { writes, purges, finals } of filesOf(history)) {
     for (const sameValue of groups(writes, ({ value }) => value)) {
@@ -46,7 +57,9 @@ export const writeOnce: Check = function* (history) {
       );
       const limit = value === null ? possible.length + purges.length : 1;
       const final = finals
-        .map((op) => excerpt(op, (one) => one.value === value))
+        .map((op) =>
+          excerpt(op, (one) => one.value === value && !breaksTie(one, op.input.versions, writes)),
+        )
         .find(({ input }) => input.versions.length > limit);
       if (!final) continue;
       yield contradiction(
