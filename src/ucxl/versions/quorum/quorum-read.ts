@@ -59,7 +59,7 @@ export interface ReadResult extends Majorities {
   /** Returns the peers that listed a version among their heads. */
   holdersOf(id: VersionId): Responders;
   /** Set if a peer did not count because this host has no space for its versions. */
-  readonly quotaError: BzzzError | undefined;
+  readonly quotaError?: BzzzError | undefined;
 }
 
 /** The hosts that have responded, with what they sent. */
