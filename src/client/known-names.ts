@@ -82,6 +82,13 @@ export const wasConfirmed = (login: LoginState | undefined, name: string, key: K
   wasVerified(login, key) &&
   (name === key.keyId || knownKeyId(login, name) === key.keyId);
 
+/** Whether the login has stored the public key that two hosts confirmed for this name or ID. */
+export function hasPublicKey(login: LoginState, name: string): boolean {
+  const keyId = isKeyId(name) ? name : knownKeyId(login, name);
+  const facts = [login.recall(`id ${keyId}`), login.recall(`key ${name}`)];
+  return facts.some((fact) => String(fact).includes(`"${keyId}"`));
+}
+
 /** Like {@link ownedKeyId}, if the key needs no origin check. */
 export function verifiedKeyId(login: LoginState, name: string): string | undefined {
   const keyId = ownedKeyId(login, name);

@@ -11,6 +11,7 @@ import type { HostClient, LoginState } from './host-client.ts';
 import { hostClock } from './host-clock.ts';
 import {
   cacheOf,
+  hasPublicKey,
   isKeyId,
   knownKeyId,
   type PinnedKey,
@@ -19,7 +20,7 @@ import {
   readKey,
   wasConfirmed,
 } from './known-names.ts';
-import { bestEffortRead, quorumRead, tooFewWitnesses } from './quorum-read.ts';
+import { bestEffortRead, mayTrustOne, quorumRead, tooFewWitnesses } from './quorum-read.ts';
 import { isUnavailable } from './retry-policy.ts';
 
 /** An administrator may give the name of an ordinary key to another key. */
@@ -28,7 +29,10 @@ const MAX_AGE_MS = 600_000;
 const UNCONFIRMED_AGE_MS = 30_000;
 
 export interface LookupOptions extends Pick<PinOptions, 'isUse'> {
-  /** Lets one host suffice, with a warning, even if the others lag or were replaced. */
+  /**
+   * Lets one host suffice, with a warning, even if the others lag or were replaced. The first
+   * signature or decryption with a key still needs two.
+   */
   readonly mayFallBack?: boolean | undefined;
   /** How long to wait for the witnesses. @default the client's timeout */
   readonly timeoutMs?: number | undefined;
@@ -136,6 +140,10 @@ async function readView(
       return { responses: [view] as const, isConfirmed: false };
     },
   );
+  const { login } = client;
+  // A single host could report a key of its own, and then sign with it.
+  if (!isConfirmed && isUse && login && !mayTrustOne(login) && !hasPublicKey(login, name))
+    return readView(client, name, { isUse });
   if (responses.length > 1) {
     throw new BzzzError('CONFLICT', `the hosts report different keys for ${name}`, {
       why: 'one of them is outdated or compromised, and no other host confirms either',

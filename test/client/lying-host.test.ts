@@ -324,6 +324,7 @@ it('the library accepts no key that only one witness reports', async () => {
   for (const refused of [
     () => client.call('GET /v1/keys/{name}', input),
     () => client.call('GET /v1/keys'),
+    () => client.sign('k', 'message'),
     () => library({ requireQuorum: true }).sign('k', 'message'),
     () => client.key('k'),
     () => client.verify('k', 'message', new Uint8Array(64)),

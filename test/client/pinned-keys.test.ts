@@ -184,11 +184,16 @@ it('needs no witness for a command that signs with an ID or a pinned owned key',
 });
 
 describe('with one reachable host', () => {
-  it("the holders check the name, and not the host's ID for it", async () => {
-    const { b, c, library, uses } = await setUp();
+  it.each(['k', FIRST])('the first use of the key %s fails', async (name) => {
+    const { b, c, library, uses, bzzz } = await setUp();
     b.mode = c.mode = 'down';
-    await expect(library().sign('k', 'text')).rejects.toMatchObject(USED);
-    expect(uses).toMatchObject([{ key: 'k', signed: 'k' }]);
+    for (const use of [
+      () => library().sign(name, 'text'),
+      () => library().decrypt(name, CIPHERTEXT),
+    ])
+      await expect(use()).rejects.toMatchObject({ code: 'NO_QUORUM' });
+    expect((await bzzz(`sign ${name} --message m`)).stderr).toContain('NO_QUORUM');
+    expect(uses).toEqual([]);
   });
 
   it.each([true, false])('the pinned key is used (owned: %s)', async (isOwned) => {

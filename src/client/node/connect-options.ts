@@ -26,9 +26,9 @@ export interface ConnectOptions extends ConnectorOptions {
   /** Makes `call` fail over between the hosts of the tokens as it does with a login. */
   readonly anyHost?: boolean | undefined;
   /**
-   * With a login: makes `sign` and `decrypt` fail unless two witnesses confirm the key, or have done
-   * so before. Otherwise they use a key that only one host reports, with a warning. Every other use
-   * of a key always needs that confirmation. @default false
+   * With a login, two witnesses must confirm a key. For `sign` and `decrypt`, an earlier confirmation
+   * suffices while they are unavailable. With this option, it suffices only in an outage, and not if
+   * they refuse the request or have been removed. @default false
    */
   readonly requireQuorum?: boolean | undefined;
   /**
