@@ -23,7 +23,7 @@ const isBlob = (value: unknown): boolean => typeof Object(value).stream === 'fun
 const isParameter = (value: unknown): boolean =>
   ['undefined', 'boolean', 'string'].includes(typeof value) || Number.isFinite(value);
 
-export const oneOf = (...words: readonly unknown[]): Rule => [
+const oneOf = (...words: readonly unknown[]): Rule => [
   `one of ${words.join(', ')}`,
   (value) => words.includes(value),
 ];

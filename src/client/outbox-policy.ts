@@ -29,8 +29,10 @@ export interface QueuedWrite {
   readonly address: string;
   /** The idempotency key: 16 bytes in hex. */
   readonly request: string;
-  /** The only version that the write may replace. */
+  /** The only version that the write may replace. If absent, it is the latest version at `time`. */
   readonly ifVersion?: number;
+  /** That version's content hash, or null for a deletion. Two versions can have the same number. */
+  readonly ifPin?: string | null | undefined;
   /** Set if `ifVersion` is the version that the client had seen, and not the program's condition. */
   readonly inferred?: true;
   /** The id of an earlier queued write. Its version becomes `ifVersion` when it is delivered. */
@@ -48,6 +50,9 @@ export interface QueuedWrite {
   /** The error that made the write a dead letter, or null while it is pending. */
   readonly refused: ErrorShape | null;
 }
+
+/** The version that a queued write may replace. */
+export type Base = Pick<QueuedWrite, 'ifPin'> & { readonly ifVersion: number };
 
 /** The back-off state of a queue whose first write failed. Times are in ms. */
 export interface QueueBackoff {
@@ -97,6 +102,21 @@ export function nextStep(
     waitMs = Math.min(waitMs, until - now);
   }
   return blocked.size === 0 ? { do: 'idle' } : { do: 'wait', ms: waitMs };
+}
+
+/**
+ * Returns the write that continues `write`. One that has no base does not name its predecessor.
+ * @param writes oldest first.
+ */
+export function successorOf(
+  { id, address }: QueuedWrite,
+  writes: Iterable<QueuedWrite>,
+): QueuedWrite | undefined {
+  for (const next of writes) {
+    if (next.follows === id) return next;
+    if (next.ifVersion === undefined && next.address === address && next.id > id) return next;
+  }
+  return undefined;
 }
 
 /** Whether a program has a token that the write was not queued with. */

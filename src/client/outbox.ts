@@ -13,6 +13,7 @@ import { SerialQueue } from '../base/serial-queue.ts';
 import { limitText } from '../base/size-text.ts';
 import { canonicalAddress } from './addresses.ts';
 import {
+  type Base,
   classifyFailure,
   isForeign,
   nextBackoff,
@@ -22,6 +23,7 @@ import {
   type QueueBackoff,
   type QueuedWrite,
   queueOf,
+  successorOf,
 } from './outbox-policy.ts';
 import type { WriteStore } from './write-store.ts';
 
@@ -42,7 +44,7 @@ export interface OutboxDeps {
    * @returns the new version.
    * @throws the host's error.
    */
-  readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<number>;
+  readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<Base>;
   /** Called for each write that a daemon rejected. Must not throw. */
   readonly onRefused: (write: QueuedWrite, error: BzzzError) => void;
 }
@@ -50,6 +52,8 @@ export interface OutboxDeps {
 /** How often to check whether another program has delivered the remaining writes. */
 const POLL_MS = 500;
 const SETTLED_MS = 20;
+/** Additions list a store with this many writes only once per `POLL_MS`, to avoid quadratic time. */
+const MANY_WRITES = 64;
 
 export class Outbox {
   readonly #deps: OutboxDeps;
@@ -57,6 +61,7 @@ export class Outbox {
   #writes = new Map<string, QueuedWrite>();
   /** Counts this program's changes to the store, to detect those made during a listing. */
   #changes = 0;
+  #listedAt = 0;
   readonly #backoffs = new Map<string, QueueBackoff>();
   /**
    * The ids of other programs' writes that a daemon rejected when this program sent them with its
@@ -119,20 +124,22 @@ export class Outbox {
   async add(
     write: Omit<QueuedWrite, 'id' | 'time' | 'hosts' | 'tokens' | 'size' | 'refused'>,
     content: Uint8Array,
-    baseOf: (isFollowing: boolean) => Promise<number>,
+    baseOf: (isFollowing: boolean) => Promise<Base>,
   ): Promise<QueuedWrite> {
     // Serialize additions, so that writes are sent in the order in which they were made.
     const added = await this.#additions.run(async () => {
       const { store, clock, hosts, tokens } = this.#deps;
-      // Another program may have queued the write that this one follows.
-      await this.#reload();
+      // Another program may have queued the write that this one follows. If that write is
+      // missed, this one fails with CONFLICT.
+      if (this.#writes.size < MANY_WRITES || clock.now() - this.#listedAt >= POLL_MS)
+        await this.#reload();
       this.#checkCapacity(content.length);
       const isInferred = write.ifVersion === undefined;
       const address = isInferred ? canonicalAddress(write.address) : undefined;
       const follows = address === undefined ? undefined : this.pendingAt(address)?.id;
       const queued: QueuedWrite = {
         ...write,
-        ...(isInferred && { ifVersion: await baseOf(follows !== undefined), inferred: true }),
+        ...(isInferred && { ...(await baseOf(follows !== undefined)), inferred: true }),
         ...(follows !== undefined && { follows }),
         id: this.#newId(),
         time: new Date(clock.wallMs()).toISOString(),
@@ -161,8 +168,9 @@ export class Outbox {
    */
   async retry(id: string): Promise<void> {
     const write = await this.#find(id);
-    const newest = write.refused?.code === 'CONFLICT' && write.refused.details?.newest;
-    if (write.inferred && typeof newest === 'number') await this.#rebase(write, newest);
+    const { newest, open } = write.refused?.details ?? {};
+    if ((write.inferred || write.ifVersion === undefined) && typeof newest === 'number')
+      await this.#rebase(write, { ifVersion: newest, ifPin: Object(open)[0]?.pin });
     await this.#deps.store.mark(id, null);
     this.#changed(id, { refused: null });
     this.deliver();
@@ -268,10 +276,15 @@ export class Outbox {
     this.#writes.delete(id);
   }
 
-  async #rebase({ id, ifVersion = 0 }: QueuedWrite, version: number): Promise<void> {
-    if (version <= ifVersion) return;
-    await this.#deps.store.rebase(id, version);
-    this.#changed(id, { ifVersion: version });
+  /** Moves a write's base forward, and returns the changed write. */
+  async #rebase(write: QueuedWrite, base: Base | undefined): Promise<QueuedWrite> {
+    const { id, ifVersion = 0, ifPin } = write;
+    if (base === undefined || base.ifVersion < ifVersion) return write;
+    if (base.ifVersion === ifVersion && [undefined, ifPin].includes(base.ifPin)) return write;
+    const fields = { ...base, inferred: true } as const;
+    await this.#deps.store.rebase(id, fields);
+    this.#changed(id, fields);
+    return { ...write, ...fields };
   }
 
   /** Records a change that this program has made to a write in the store. */
@@ -301,6 +314,7 @@ export class Outbox {
     }
     const before = this.#writes;
     this.#writes = listed;
+    this.#listedAt = this.#deps.clock.now();
     const newest = [...listed.keys()].at(-1)?.split('-').slice(0, 2).join('-') ?? '';
     if (newest > this.#lastId) this.#lastId = newest;
     for (const [id, write] of before) {
@@ -317,9 +331,7 @@ export class Outbox {
       this.#wakeup.reset();
       let ms = POLL_MS;
       try {
-        // Skip the reload while all pending writes are backing off. Otherwise every new write would
-        // reread the whole list.
-        if (!hasLock || this.#next().do === 'send') await this.#reload();
+        if (!hasLock) await this.#reload();
         if (!this.#hasPending()) return;
         hasLock = await store.exclusively(() => this.#send());
         const step = this.#next();
@@ -335,18 +347,31 @@ export class Outbox {
 
   /** Sends all writes that are due. */
   async #send(): Promise<void> {
+    // Skip the reload while all pending writes are backing off. Otherwise every new write would
+    // reread the whole list.
+    if (this.#next().do !== 'send') return;
+    await this.#reload();
+    const versions = new Map<string | undefined, Base>();
     while (!this.#closed.signal.aborted) {
       const step = this.#next();
-      if (step.do !== 'send') return;
-      await this.#deliverOne(step.write);
+      if (step.do !== 'send') break;
+      const write = await this.#rebase(step.write, versions.get(step.write.follows));
+      const version = await this.#deliverOne(write);
+      if (version !== undefined) versions.set(write.id, version);
     }
+    if (versions.size === 0) return;
+    // Other programs may have queued writes that follow the delivered ones.
+    await this.#reload();
+    for (const write of this.#writes.values())
+      await this.#rebase(write, versions.get(write.follows));
   }
 
-  async #deliverOne(write: QueuedWrite): Promise<void> {
+  /** @returns the new version, if this call has delivered the write. */
+  async #deliverOne(write: QueuedWrite): Promise<Base | undefined> {
     const { store, clock, tokens, send } = this.#deps;
     const queue = queueOf(write);
     const content = await store.content(write.id);
-    let version = 0;
+    let version: Base | undefined;
     try {
       // If the content is gone, another program has already delivered the write.
       if (content !== undefined) version = await send(write, content, this.#closed.signal);
@@ -369,10 +394,10 @@ export class Outbox {
     this.#backoffs.delete(queue);
     // Pass the version on first. After a crash, the write is repeated, and gets the same version.
     await this.#additions.run(async () => {
-      await this.#reload();
-      for (const next of this.#writes.values())
-        if (next.follows === write.id) await this.#rebase(next, version);
+      const next = successorOf(write, this.#writes.values());
+      if (next !== undefined) await this.#rebase(next, version);
       await this.#remove(write.id);
     });
+    return version;
   }
 }

@@ -28,7 +28,13 @@ import type { Host, HostResponse } from './host.ts';
 import { Inbox } from './inbox.ts';
 import { INLINE_BYTES } from './lanes.ts';
 import { Outbox } from './outbox.ts';
-import { isForeign, OUTBOX_LIMITS, type QueuedWrite } from './outbox-policy.ts';
+import {
+  type Base,
+  classifyFailure,
+  isForeign,
+  OUTBOX_LIMITS,
+  type QueuedWrite,
+} from './outbox-policy.ts';
 import {
   checkStatus,
   MAX_BYTES,
@@ -85,8 +91,11 @@ export interface RecordsDeps {
 type Put = Routes['POST /v1/records/put']['result'];
 type Found = Routes['GET /v1/records/get']['result'];
 type Metadata = Omit<Download, 'size' | 'chunks'>;
-type SomeVersion = Pick<Found, 'version'>;
-type WriteRequest = Pick<QueuedWrite, 'action' | 'address' | 'request' | 'ifVersion' | 'ack'>;
+type SomeVersion = Pick<Found, 'version' | 'pin'>;
+type WriteRequest = Pick<
+  QueuedWrite,
+  'action' | 'address' | 'request' | 'ifVersion' | 'ifPin' | 'ack'
+>;
 
 /** The flags of content that a daemon has just confirmed. */
 const CONFIRMED = { stale: false, queued: false } as const;
@@ -141,19 +150,8 @@ export class Records {
       clock,
       idleClock,
       hosts: deps.dispatcher.hosts.map(({ id }) => id),
-      send: async (write, content, signal) => {
-        const call = this.#writeCall(write, content, { signal });
-        // With this header, the daemon also enforces the restrictions of the token that queued the
-        // write.
-        const queuedBy = isForeign(write, tokens) ? write.tokens?.join() : undefined;
-        const added = queuedBy === undefined ? {} : { [QUEUED_BY_HEADER]: queuedBy };
-        const { version } = await deps.dispatcher.run({
-          ...call,
-          headers: (host) => ({ ...call.headers?.(host), ...added }),
-        });
-        this.#noteResult(write);
-        return version ?? 0;
-      },
+      send: (write, content, signal) =>
+        this.#deliver(write, content, signal, isForeign(write, tokens)),
       onRefused: (write, error) => {
         this.#noteResult(write);
         this.#watchers.emit({ kind: 'rollback', address: write.address, id: write.id, error });
@@ -269,7 +267,7 @@ export class Records {
         timeoutMs,
         read: async (response) => (await readJson(response)) as Purged,
       });
-      this.#newest.note(address, done.version);
+      this.#newest.note(address, done.version, null);
       return done;
     } finally {
       // The content may also be cached under its hash or a version number.
@@ -321,7 +319,7 @@ export class Records {
     const deduplicator = new VersionDeduplicator();
     for await (const { data } of stream.events()) {
       const version = data as SeenVersion & { readonly cursor: string };
-      this.#newest.note(version.address, version.version);
+      this.#newest.note(version.address, version.version, version.pin);
       const event = deduplicator.accept(version);
       if (event === undefined) continue;
       await inbox.ready();
@@ -377,7 +375,7 @@ export class Records {
       throw error;
     })) as T;
     if (this.#isOld(found, address)) throw laggingHostError(host, address);
-    this.#newest.note(address, found.version);
+    this.#newest.note(address, found.version, found.pin);
     return found;
   }
 
@@ -387,11 +385,12 @@ export class Records {
    */
   #noteGone(address: string, error: BzzzError): void {
     if (error.code !== 'GONE') return;
-    this.#newest.note(address, goneVersion(error));
+    // With `time`, the version is no deletion, but its content is missing.
+    this.#newest.note(address, goneVersion(error), 'time' in error.details ? undefined : null);
     this.#cache.delete(canonicalAddress(address) ?? address);
   }
 
-  #isOld({ version }: SomeVersion, address: string): boolean {
+  #isOld({ version }: Pick<Found, 'version'>, address: string): boolean {
     return (version ?? 0) < this.#newest.at(address);
   }
 
@@ -452,7 +451,7 @@ export class Records {
     content: Uint8Array | Blob,
     options: UploadOptions,
   ): Call<Extract<Written, { queued: false }>> {
-    const { action, address, request, ifVersion, ack = 'quorum' } = write;
+    const { action, address, request, ifVersion, ifPin, ack = 'quorum' } = write;
     const isBlob = 'size' in content;
     const size = isBlob ? content.size : content.length;
     const isLong = !isBlob && size > INLINE_BYTES && !!this.#idleMs(options.timeoutMs);
@@ -461,7 +460,8 @@ export class Records {
     // `seen` is the newest version that this program has seen. A host that lacks it tries to fetch
     // it before writing.
     const seen = this.#newest.at(address) || undefined;
-    const query: QueryValues = { address, request, ifVersion, seen, ack };
+    const replaces = ifPin === undefined ? undefined : `${ifVersion}:${ifPin ?? ''}`;
+    const query: QueryValues = { address, request, ifVersion, replaces, seen, ack };
     const writer = writerOf(address);
     const isPut = action === 'put';
     return {
@@ -493,9 +493,9 @@ export class Records {
           throw this.#otherWriter(asPermanent(toBzzzError(error)), writer, host);
         })) as Put;
         this.#writers.set(canonical, host.id);
-        // Use the requested address, because the one in the response has a version selector.
-        this.#newest.note(address, done.version);
         const pin = done.pin ?? null;
+        // Use the requested address, because the one in the response has a version selector.
+        this.#newest.note(address, done.version, pin);
         if (isBlob) this.#cache.delete(canonical);
         else if (isPut)
           this.#remember(canonical, contentOf({ ...done, address, pin, ...CONFIRMED }, content));
@@ -579,7 +579,7 @@ export class Records {
       // If another program has delivered this client's last write, its version is unknown too.
       const isUnknown = this.#newest.at(key) === 0 || this.#queued.get(key) !== undefined;
       if (lookup && isUnknown && !isFollowing) await this.#lookUp(key, lookup);
-      return this.#newest.at(key);
+      return this.#newest.baseAt(key);
     });
     this.#queued.set(key, write.request);
     this.#watchers.emit({ kind: 'queued', address, id });
@@ -590,21 +590,69 @@ export class Records {
   async #lookUp(address: string, { signal, timeoutMs = LOOKUP_MS }: CallOptions): Promise<void> {
     if (this.#deps.isDown()) return;
     try {
-      await this.#deps.dispatcher.run({
-        kind: 'read',
-        method: 'GET',
-        path: readPath('resolve', address, true),
-        signal,
-        timeoutMs,
-        retryAttempts: 0,
-        read: async (response) =>
-          this.#newest.note(address, ((await readJson(response)) as SomeVersion).version),
-      });
+      const { version, pin } = await this.#versionAt(address, true, signal, timeoutMs);
+      this.#newest.note(address, version, pin);
     } catch (thrown) {
       // After any other failure, the write is based on what the client has seen so far.
       if (signal?.aborted) throw thrown;
       this.#noteGone(address, toBzzzError(thrown));
     }
+  }
+
+  #versionAt(
+    address: string,
+    stale: boolean,
+    signal: AbortSignal | undefined,
+    timeoutMs = this.#deps.timeoutMs,
+  ): Promise<SomeVersion> {
+    return this.#deps.dispatcher.run({
+      kind: 'read',
+      method: 'GET',
+      path: readPath('resolve', address, stale),
+      signal,
+      timeoutMs,
+      retryAttempts: 0,
+      read: async (response) => (await readJson(response)) as SomeVersion,
+    });
+  }
+
+  /** Release 0.7 stored no base. Its writes may replace the version that existed when they were queued. */
+  async #baseAtTime({ address, time }: QueuedWrite, signal: AbortSignal): Promise<Base> {
+    const then = address.replace(/^\w+:\/\/[^/]+/, `$&/*@${time.replace(/[-:]/g, '')}`);
+    try {
+      const { version, pin } = await this.#versionAt(then, false, signal);
+      return { ifVersion: version ?? 0, ifPin: pin };
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      if (classifyFailure(error) === 'retry') throw error;
+      return { ifVersion: goneVersion(error) ?? 0 };
+    }
+  }
+
+  /** Sends a queued write, and returns its version. */
+  async #deliver(
+    write: QueuedWrite,
+    content: Uint8Array,
+    signal: AbortSignal,
+    hasOtherToken: boolean,
+  ): Promise<Base> {
+    // With this header, the daemon also enforces the restrictions of the token that queued the write.
+    const queuedBy = hasOtherToken ? write.tokens?.join() : undefined;
+    const added = queuedBy === undefined ? {} : { [QUEUED_BY_HEADER]: queuedBy };
+    const send = (request: WriteRequest) => {
+      const call = this.#writeCall(request, content, { signal });
+      const headers = (host: Host) => ({ ...call.headers?.(host), ...added });
+      return this.#deps.dispatcher.run({ ...call, headers });
+    };
+    const base = write.ifVersion === undefined ? await this.#baseAtTime(write, signal) : {};
+    const based = { ...write, ...base };
+    const { version, pin } = await send(based).catch((thrown: unknown) => {
+      // A daemon of the previous release accepts only the number as the condition of a deletion.
+      if (toBzzzError(thrown).details.wants !== 'no field named replaces') throw thrown;
+      return send({ ...based, ifPin: undefined });
+    });
+    this.#noteResult(write);
+    return { ifVersion: version ?? 0, ifPin: pin };
   }
 
   #noteResult({ address, request }: WriteRequest): void {

@@ -5,6 +5,7 @@
  */
 import { BoundedMap } from '../base/bounded-map.ts';
 import { canonicalAddress } from './addresses.ts';
+import type { Base } from './outbox-policy.ts';
 
 const MAX_ADDRESSES = 10_000;
 const MAX_VERSIONS = 65_536;
@@ -20,17 +21,23 @@ export interface SeenVersion {
 
 /** The highest version that this program has seen at each address. */
 export class SeenVersions {
-  readonly #versions = new BoundedMap<string, number>(MAX_ADDRESSES);
+  readonly #versions = new BoundedMap<string, Base>(MAX_ADDRESSES);
 
   /** Returns 0 if no version has been seen. */
   at(address: string): number {
-    return this.#versions.get(canonicalAddress(address) ?? '') ?? 0;
+    return this.baseAt(address).ifVersion;
   }
 
-  note(address: string, version: number | null): void {
+  /** Of two versions with the same number, returns the one that was seen last. */
+  baseAt(address: string): Base {
+    return this.#versions.get(canonicalAddress(address) ?? '') ?? { ifVersion: 0 };
+  }
+
+  /** @param pin is null for a deletion, and undefined if it is unknown. */
+  note(address: string, version: number | null, pin: Base['ifPin']): void {
     const canonical = canonicalAddress(address);
-    if (canonical === undefined || version === null || version <= this.at(address)) return;
-    this.#versions.set(canonical, version);
+    if (canonical === undefined || version === null || version < this.at(address)) return;
+    this.#versions.set(canonical, { ifVersion: version, ifPin: pin });
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ErrorShape } from '../base/errors.ts';
-import type { QueuedWrite } from './outbox-policy.ts';
+import type { Base, QueuedWrite } from './outbox-policy.ts';
 
 /** Several programs may have the same store open at once. */
 export interface WriteStore {
@@ -19,8 +19,8 @@ export interface WriteStore {
    * null.
    */
   mark(id: string, refused: ErrorShape | null): Promise<void>;
-  /** Durably changes a write's `ifVersion`. */
-  rebase(id: string, ifVersion: number): Promise<void>;
+  /** Durably changes the version that a write may replace. */
+  rebase(id: string, base: Base): Promise<void>;
   /** Does nothing if the write does not exist. */
   remove(id: string): Promise<void>;
   /**
@@ -43,7 +43,7 @@ export function memoryWrites(): WriteStore {
     content: async (id) => writes.get(id)?.content,
     add: async (write, content) => void writes.set(write.id, { write, content }),
     mark: (id, refused) => update(id, { refused }),
-    rebase: (id, ifVersion) => update(id, { ifVersion }),
+    rebase: update,
     remove: async (id) => void writes.delete(id),
     async exclusively(work) {
       await work();

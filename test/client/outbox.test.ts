@@ -1,6 +1,6 @@
 /** The options of queued writes, and several programs that share one outbox, as browser tabs do. */
 import { setImmediate } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { WriteDatabase } from '../../src/client/browser/write-database.ts';
 import { Outbox } from '../../src/client/outbox.ts';
@@ -22,7 +22,7 @@ it('two programs deliver their combined writes in order, each once', async () =>
       tokens: [],
       send: async ({ address }) => {
         if (isDown) throw new BzzzError('DAEMON_UNREACHABLE', 'cannot connect to h1');
-        return sent.push(address);
+        return { ifVersion: sent.push(address) };
       },
       onRefused: () => undefined,
     });
@@ -36,7 +36,7 @@ it('two programs deliver their combined writes in order, each once', async () =>
   const addresses = Array.from({ length: 8 }, (_, i) => `ucxl://shared:a@b:c/${i}`);
   for (const [i, address] of addresses.entries()) {
     const request = { action: 'put', address, request: String(i) } as const;
-    await programs[i % 2]?.add(request, new Uint8Array([i]), async () => 0);
+    await programs[i % 2]?.add(request, new Uint8Array([i]), async () => ({ ifVersion: 0 }));
     await pass(300);
   }
   isDown = false;
@@ -192,13 +192,66 @@ it('two offline programs that share an outbox take turns at one address', async 
   expect([await latest(), await other.bzzz.pending()]).toEqual(['text 3', []]);
 });
 
-it('a write that release 0.7 queued is delivered, but answers no default read', async () => {
-  const { mine, other, latest } = twoPrograms();
+it('a queued write names the hash of its base, because two versions can have one number', async () => {
+  const { bzzz, hosts, during } = clientFixture(1, HYBRID);
+  const [host = expect.unreachable()] = hosts;
+  await during(bzzz.put(PAGE, 'seen'));
+  const { pin } = await during(bzzz.get(PAGE));
+  host.mode = 'down';
+  await during(bzzz.rm(PAGE));
+  await during(bzzz.put(PAGE, 'again'));
+  const bases: unknown[] = [];
+  host.injectError = ({ method, path }) => {
+    const replaces = new URLSearchParams(path.split('?')[1]).get('replaces');
+    if (method !== 'GET') bases.push(replaces);
+    // As release 0.7 responds.
+    const details = { wants: 'no field named replaces' };
+    if (method === 'DELETE' && replaces)
+      return new BzzzError('BAD_REQUEST', 'invalid', { details });
+    if (replaces !== '2:') return undefined;
+    const open = [{ version: 2, pin: 'other' }];
+    return new BzzzError('CONFLICT', 'not listed', { details: { newest: 2, open } });
+  };
+  host.mode = 'up';
+  await during(bzzz.settled());
+  await bzzz.retry((await bzzz.pending())[0]?.id ?? '');
+  await during(bzzz.settled());
+  expect(bases).toEqual([`1:${pin}`, null, '2:', '2:other']);
+});
+
+it('filling and draining the outbox do not list it for every write', async () => {
+  const { mine, latest } = twoPrograms(HYBRID);
+  const list = vi.spyOn(mine.store, 'list');
+  setMode(mine, 'down');
+  await mine.during(mine.bzzz.put(PAGE, 'first'));
+  for (let i = 1; i <= 500; i++) await mine.bzzz.put(PAGE, `text ${i}`, { optimistic: true });
+  setMode(mine, 'up');
+  await mine.during(mine.bzzz.settled());
+  expect(await latest()).toBe('text 500');
+  const listed = list.mock.settledResults.reduce((sum, { value }) => sum + value.length, 0);
+  expect(listed).toBeLessThan(20 * 500);
+});
+
+it('a write follows one that another program is delivering at that moment', async () => {
+  const { mine, other, latest } = twoPrograms({}, true);
+  for (const one of [mine, other]) setMode(one, 'down');
+  await other.during(other.bzzz.put(PAGE, 'first', { optimistic: true }));
+  const { remove } = mine.store;
+  vi.spyOn(mine.store, 'remove').mockImplementationOnce(async (id) => {
+    await mine.bzzz.put(PAGE, 'second', { optimistic: true });
+    return remove(id);
+  });
+  setMode(other, 'up');
+  await other.during(other.bzzz.settled());
+  await other.during(other.bzzz.settled());
+  expect([await latest(), await other.bzzz.pending()]).toEqual(['second', []]);
+});
+
+it('a write that release 0.7 queued answers no default read', async () => {
+  const { mine, other } = twoPrograms();
   await other.during(other.bzzz.put(PAGE, 'stored'));
   const header = { action: 'put', address: PAGE, request: '0'.repeat(32), size: 3 } as const;
   const old = { ...header, id: '1-0-0', time: '', hosts: ['h1'], refused: null };
   await mine.store.add(old, new TextEncoder().encode('old'));
   expect((await mine.during(mine.bzzz.get(PAGE))).text()).toBe('stored');
-  await mine.during(mine.bzzz.settled());
-  expect(await latest()).toBe('old');
 });

@@ -57,6 +57,13 @@ describe.each(Object.entries(STORES))('queued writes in %s', (_, open) => {
     expect((await mine.list())[0]).toEqual({ ...write(2), refused: REFUSED });
     await mine.mark(write(2).id, null);
     expect((await theirs.list())[0]).toEqual(write(2));
+    for (const base of [
+      { ifVersion: 1, ifPin: 'pin' },
+      { ifVersion: 2, ifPin: undefined },
+    ]) {
+      await mine.rebase(write(2).id, base);
+      expect((await theirs.list())[0]).toEqual({ ...write(2), ...base });
+    }
     await mine.remove(write(2).id);
     await theirs.remove(write(2).id);
     expect(await theirs.list()).toEqual([write(3)]);

@@ -2,8 +2,9 @@
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
+import { WriteFiles } from '../../src/client/node/write-files.ts';
 import { keySuite } from '../client/key-suite.ts';
 import { clientSuite, type Subject } from '../client/suite.ts';
 import { type Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
@@ -68,6 +69,40 @@ clientSuite('on a network that loses connections', async () => {
     for (const way of ways) await way.stop();
     rmSync(dir, { recursive: true, force: true });
   });
+});
+
+it('writes that release 0.7 queued replace only versions from before that time', async () => {
+  const outbox = mkdtempSync(join(tmpdir(), 'bzzz-outbox-'));
+  onTestFinished(() => rmSync(outbox, { recursive: true, force: true }));
+  const bzzz = connect({ outbox, endpoints: [first.socketPath], timeoutMs: 60_000 });
+  onTestFinished(() => bzzz.close());
+  const at = (name: string): string => `ucxl://shared:test@lab:old/${name}`;
+  for (const name of ['same', 'changed', 'deleted', 'removed']) await bzzz.put(at(name), 'before');
+  await bzzz.rm(at('deleted'));
+  const time = new Date().toISOString();
+  for (const name of ['changed', 'created']) await bzzz.put(at(name), 'after');
+
+  const names = ['same', 'same', 'changed', 'created', 'deleted', 'new', 'removed'];
+  const store = new WriteFiles(outbox);
+  for (const [i, name] of names.entries()) {
+    const action = name === 'removed' ? 'rm' : 'put';
+    const header = { id: `${i}-0-0`, request: String(i).repeat(32), address: at(name), time };
+    const hosts = [first.socketPath];
+    await store.add({ ...header, action, hosts, size: 1, refused: null }, Buffer.from(String(i)));
+  }
+  const read = (name: string) =>
+    bzzz.get(at(name)).then(
+      (found) => found.text(),
+      ({ code }) => code,
+    );
+  await bzzz.settled();
+  const found = await Promise.all(names.slice(1).map(read));
+  expect(found).toEqual(['1', 'after', 'after', '4', '5', 'GONE']);
+  const dead = await bzzz.pending();
+  expect(dead.map(({ refused }) => refused?.code)).toEqual(['CONFLICT', 'CONFLICT']);
+  await bzzz.retry(dead[0]?.id ?? '');
+  await bzzz.settled();
+  expect(await read('changed')).toBe('2');
 });
 
 /** Restarts either daemon if an earlier test stopped it. */

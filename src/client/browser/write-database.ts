@@ -5,7 +5,7 @@
  * @module
  */
 import { BzzzError, type ErrorShape } from '../../base/errors.ts';
-import type { QueuedWrite } from '../outbox-policy.ts';
+import type { Base, QueuedWrite } from '../outbox-policy.ts';
 import type { WriteStore } from '../write-store.ts';
 import type { BrowserGlobals, Database, DatabaseStore } from './globals.ts';
 
@@ -44,8 +44,8 @@ export class WriteDatabase implements WriteStore {
     return this.#update(id, { refused });
   }
 
-  rebase(id: string, ifVersion: number): Promise<void> {
-    return this.#update(id, { ifVersion });
+  rebase(id: string, base: Base): Promise<void> {
+    return this.#update(id, base);
   }
 
   async #update(id: string, fields: Partial<QueuedWrite>): Promise<void> {

@@ -7,7 +7,7 @@
  * | -------------- | ---------------------------------------------------------------- |
  * | `<id>.write`   | a JSON header line, then the write's content; immutable          |
  * | `<id>.refused` | the error that made the write a dead letter                      |
- * | `<id>.base`    | the version that replaces `ifVersion` in the header              |
+ * | `<id>.base`    | `ifVersion` and `ifPin`, which override those in the header      |
  * | `lock`         | the process id of the delivering program; touched every 5 s      |
  * @module
  */
@@ -25,7 +25,7 @@ import {
 import { join } from 'node:path';
 import { BzzzError, type ErrorShape, systemCode } from '../../base/errors.ts';
 import { makeDirs } from '../../base/make-dirs-shell.ts';
-import type { QueuedWrite } from '../outbox-policy.ts';
+import type { Base, QueuedWrite } from '../outbox-policy.ts';
 import { memoryWrites, type WriteStore } from '../write-store.ts';
 
 const TOUCH_MS = 5_000;
@@ -86,11 +86,11 @@ export class WriteFiles implements WriteStore {
       const refused = names.has(`${id}.refused`)
         ? await this.#json<ErrorShape>(`${id}.refused`)
         : null;
-      const ifVersion = names.has(`${id}.base`) ? await this.#json<number>(`${id}.base`) : null;
+      const base = names.has(`${id}.base`) ? await this.#json<Base>(`${id}.base`) : null;
       const header = this.#headers.get(id) ?? (await this.#read(id))?.header;
       if (header === undefined) continue;
-      const base = ifVersion === null ? {} : { ifVersion };
-      writes.push({ ...header, ...base, refused: header.refused ?? refused });
+      const rebased = base && { ...base, ifPin: base.ifPin };
+      writes.push({ ...header, ...rebased, refused: header.refused ?? refused });
     }
     return writes;
   }
@@ -111,8 +111,8 @@ export class WriteFiles implements WriteStore {
     else await this.#put(`${id}.refused`, Buffer.from(JSON.stringify(refused)));
   }
 
-  rebase(id: string, ifVersion: number): Promise<void> {
-    return this.#put(`${id}.base`, Buffer.from(JSON.stringify(ifVersion)));
+  rebase(id: string, base: Base): Promise<void> {
+    return this.#put(`${id}.base`, Buffer.from(JSON.stringify(base)));
   }
 
   async remove(id: string): Promise<void> {
