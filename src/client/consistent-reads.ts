@@ -29,9 +29,6 @@ export function explicitDefaults(
   return isDefault && isFileAddress(query.address ?? 'ucxl://any:') ? { consistent: 'true' } : {};
 }
 
-/** Whether a daemon of the previous release rejected `consistent`, as it does for a listing. */
+/** Whether a daemon that runs 0.7 rejected `consistent`, as it does for a listing. */
 export const rejectsConsistent = ({ details }: BzzzError): boolean =>
   details.wants === 'no field named consistent';
-
-export const conflictWarning = (address: string, conflicts: number): string =>
-  `${address} has ${conflicts} conflicting version${conflicts === 1 ? '' : 's'}`;

@@ -18,15 +18,10 @@ export interface KeyFacts extends Pick<Key, 'name' | 'keyId' | 'suite' | 'public
 }
 
 /**
- * - `assumed`: a witness runs release 0.6, which vouches for every key. The key works, but the check
- *   must be repeated, because that host may object after its upgrade.
  * - `unconfirmed`: no host reports the key as unverified, but too few vouch for it.
  * - `disputed`: one host does, and no other confirms that.
  */
-export type Origin = 'verified' | 'assumed' | 'unconfirmed' | 'disputed' | 'unverified';
-
-export const isAccepted = (origin: Origin): boolean =>
-  origin === 'verified' || origin === 'assumed';
+export type Origin = 'verified' | 'unconfirmed' | 'disputed' | 'unverified';
 
 export interface OriginOptions {
   /** Whether two witnesses agree on the key. Otherwise they cannot vouch for it either. */
@@ -44,21 +39,18 @@ async function askWitnesses(
   { keyId, unverifiedHolders }: KeyFacts,
 ): Promise<Origin> {
   let isDisputed = unverifiedHolders !== undefined;
-  let isAssumed = false;
   const read = async (host: HostClient): Promise<boolean> => {
-    const [{ hardened, checksOrigin }, key] = await Promise.all([
-      // A rollback can undo the hardening.
+    const [{ checksOrigin }, key] = await Promise.all([
+      // Only a hardened host checks, and a rollback can undo the hardening.
       host.unchecked('GET /v1/whoami'),
       host.unchecked('GET /v1/keys/{name}', { path: { name: keyId } }),
     ]);
-    const vouches = hardened === true && key.status !== 'pending' && !key.unverifiedHolders;
+    const vouches = checksOrigin === true && key.status !== 'pending' && !key.unverifiedHolders;
     isDisputed ||= !vouches;
-    isAssumed ||= checksOrigin !== true;
     return vouches;
   };
   try {
-    if (!(await quorumRead(client, read, (vouches) => vouches))) return 'unverified';
-    return isAssumed ? 'assumed' : 'verified';
+    return (await quorumRead(client, read, (vouches) => vouches)) ? 'verified' : 'unverified';
   } catch (thrown) {
     if (toBzzzError(thrown).code === 'INTERRUPTED') throw thrown;
     // A host that fails must not hide the objection of another.
@@ -67,7 +59,7 @@ async function askWitnesses(
 }
 
 /**
- * Returns the origin, and warns if it is not accepted. Reading a key with a link that is not
+ * Returns the origin, and warns if it is not verified. Reading a key with a link that is not
  * hardened never fails, because the key of a replaced host looks the same, and nobody can vouch for it.
  * @param others how many more keys have the same first holders, for the warning.
  * @throws CONFLICT if the origin is unverified or disputed; NO_QUORUM if it is unconfirmed.
@@ -98,7 +90,7 @@ export async function checkOrigin(
     if (isConfirmed) origin = await askWitnesses(client, key);
     else if (origin === 'unverified') origin = 'disputed';
   }
-  if (isAccepted(origin)) return origin;
+  if (origin === 'verified') return origin;
   const subject = others > 0 ? `key ${name} and ${others} more were` : `key ${name} was`;
   const message = `${subject} created by hosts that are not in your link`;
   const why = `one compromised host could have admitted ${unknown.join(', ')} to forge key ${keyId}`;

@@ -2,7 +2,7 @@
  * Reads the list of keys page by page.
  * @module
  */
-import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { BzzzError } from '../base/errors.ts';
 import { type KeyPage, MAX_PAGE_NAMES, selectPage } from '../base/key-page.ts';
 import type { Connector, Key, ListKeysOptions } from './types.ts';
 
@@ -19,20 +19,6 @@ export const pageOf = (keys: readonly Key[], page: KeyPage): Key[] =>
     ({ status }) => status !== 'pending',
   );
 
-/** Returns only keys of the page, whatever the host sends. */
-export async function readPage(
-  list: (query: KeyPage) => Promise<readonly Key[]>,
-  page: KeyPage,
-): Promise<Key[]> {
-  const keys = await list(page).catch((thrown: unknown) => {
-    // A daemon before 0.6 rejects the parameters, and can only list all keys.
-    const { wants } = toBzzzError(thrown).details;
-    if (/^no field named (?:prefix|after|limit)\b/.test(String(wants))) return list({});
-    throw thrown;
-  });
-  return pageOf(keys, page);
-}
-
 export async function* allKeys(
   client: Pick<Connector, 'call'>,
   options: ListKeysOptions,
@@ -43,9 +29,9 @@ export async function* allKeys(
       hint: `specify an integer between 1 and ${MAX_PAGE_NAMES}`,
     });
   }
-  const list = (query: KeyPage) => client.call('GET /v1/keys', { query, signal, timeoutMs });
   for (let cursor = after; ; ) {
-    const keys = await readPage(list, { prefix, after: cursor, limit });
+    const query = { prefix, after: cursor, limit };
+    const keys = pageOf(await client.call('GET /v1/keys', { query, signal, timeoutMs }), query);
     const names = new Set(keys.map(({ name }) => name));
     cursor = keys.at(-1)?.name;
     yield* keys;

@@ -13,7 +13,6 @@ import { hostClock } from './host-clock.ts';
 import {
   ANY_ORIGIN,
   checkOrigin,
-  isAccepted,
   type KeyFacts,
   type Origin,
   type OriginOptions,
@@ -243,12 +242,12 @@ export async function pinName(
   const origin = wasVerified(login, key)
     ? 'verified'
     : await checkOrigin(client, key, { isConfirmed, creation, tolerated });
-  const isVerified = isAccepted(origin);
+  const isVerified = origin === 'verified';
   if (before !== undefined && before !== keyId) client.warn(changedNameText(name, before, keyId));
   const pinned = pinOf(isVerified);
   // A new pin would turn a later refusal into a warning.
   if (!isConfirmed || (!isVerified && before !== keyId && login.link.hardened)) return pinned;
-  if (hasWitnesses) await rememberKey(login, key, origin === 'verified');
+  if (hasWitnesses) await rememberKey(login, key, isVerified);
   if (!isId) await rememberName(login, name, key);
   cacheOf(login).set(name, pinned);
   return pinned;
@@ -278,7 +277,7 @@ export async function checkListedOrigins(
     const first = group.findIndex((key) => !wasVerified(facts, key));
     const key = group[first];
     if (key === undefined) continue;
-    if (isAccepted(await checkOrigin(client, key, options, group.length - 1))) continue;
+    if ((await checkOrigin(client, key, options, group.length - 1)) === 'verified') continue;
     for (const { keyId } of group.slice(first)) doubtful.add(keyId);
   }
   return doubtful;

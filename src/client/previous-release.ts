@@ -70,3 +70,11 @@ export function forEitherRelease<R extends Request, T>(
   const namesKey = route === 'POST /v1/decrypt/age' && Object(request.body).key !== undefined;
   return route === 'POST /v1/decrypt' || namesKey ? decrypt(request, send) : send(request);
 }
+
+/** 0.7 reports a full store as BUSY, which would count as an outage. */
+export function asPermanent(error: BzzzError): BzzzError {
+  const { code, message, why = '', hint } = error;
+  const isFull =
+    code === 'BUSY' && /store on this host is full|has reached its .*quota/.test(message);
+  return isFull ? new BzzzError('TOO_LARGE', message, { why, hint }) : error;
+}

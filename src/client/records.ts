@@ -1,8 +1,8 @@
 /**
  * The client's `get`, `put`, `rm`, `purge` and `watch` for versioned records at `ucxl://` addresses. Reads
  * are consistent and writes need a quorum, unless the program asks for less. Even then, the client
- * rejects responses that are older than a version it has seen (monotonic reads). With the `hybrid` backend it works offline: reads come from
- * a cache, and writes wait in a durable queue, the *outbox*.
+ * rejects responses that are older than a version it has seen (monotonic reads). With the `hybrid`
+ * backend it works offline: reads come from a cache, and writes wait in a durable queue, the *outbox*.
  *
  * The first part of an address is its *agent*. If the agent names a host, only that host may write
  * to the address. The agent `self` stands for the host that serves the request.
@@ -20,7 +20,7 @@ import { requireExactAddress } from '../base/write-address.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf } from './agents.ts';
 import { badArgument } from './arguments.ts';
-import { conflictWarning, isFileAddress } from './consistent-reads.ts';
+import { isFileAddress } from './consistent-reads.ts';
 import type { AnyHostPolicy, Call, Dispatcher } from './dispatcher.ts';
 import { download } from './download.ts';
 import { fromHex, toHex } from './hex.ts';
@@ -35,6 +35,7 @@ import {
   OUTBOX_LIMITS,
   type QueuedWrite,
 } from './outbox-policy.ts';
+import { asPermanent } from './previous-release.ts';
 import {
   checkStatus,
   MAX_BYTES,
@@ -647,7 +648,7 @@ export class Records {
     const base = write.ifVersion === undefined ? await this.#baseAtTime(write, signal) : {};
     const based = { ...write, ...base };
     const { version, pin } = await send(based).catch((thrown: unknown) => {
-      // A daemon of the previous release accepts only the number as the condition of a deletion.
+      // 0.7 accepts only the number as the condition of a deletion.
       if (toBzzzError(thrown).details.wants !== 'no field named replaces') throw thrown;
       return send({ ...based, ifPin: undefined });
     });
@@ -676,7 +677,7 @@ export class Records {
 const wantsStale = ({ stale, consistent }: ReadOptions): boolean | undefined =>
   stale ?? (consistent === undefined ? undefined : !consistent);
 
-/** A daemon of the previous release knows only `consistent`, and its default is false. */
+/** 0.7 knows only `consistent`, and its default is false. */
 const readPath = (route: string, address: string, stale: boolean | undefined): string => {
   const consistent = isFileAddress(address) ? String(!stale) : undefined;
   return `/v1/records/${route}${queryText({ address, consistent })}`;
@@ -687,7 +688,7 @@ const contentPath = (
   { stale }: ReadOptions,
 ): string => readPath('content', pin ? pinnedAddress(address, pin) : address, stale);
 
-/** A daemon refuses such a `get` itself, but not a `resolve`, and not in the previous release. */
+/** A daemon refuses such a `get` itself, but not a `resolve`, and not in 0.7. */
 function requireNoConflict(address: string, found: Omit<Found, 'bytes'>): void {
   const { conflicts, version, pin } = found;
   if (!conflicts || canonicalAddress(address) === undefined) return;
@@ -697,13 +698,9 @@ function requireNoConflict(address: string, found: Omit<Found, 'bytes'>): void {
   });
 }
 
-/** A daemon of the previous release reports a full store as BUSY, which would count as an outage. */
-function asPermanent(error: BzzzError): BzzzError {
-  const { code, message, why = '', hint } = error;
-  const isFull =
-    code === 'BUSY' && /store on this host is full|has reached its .*quota/.test(message);
-  return isFull ? new BzzzError('TOO_LARGE', message, { why, hint }) : error;
-}
+/** `conflicts` does not count the latest version. */
+const conflictWarning = (address: string, conflicts: number): string =>
+  `${address} has ${conflicts + 1} conflicting versions`;
 
 const metadataOf = ({ address, version, pin, by, stale, conflicts }: Metadata): Metadata => ({
   address,

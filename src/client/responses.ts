@@ -114,9 +114,7 @@ function foreignError(status: number, body: string): BzzzError {
 export function decodeError(status: number, text: string): BzzzError {
   const error = daemonError(text);
   if (error === undefined) return foreignError(status, text);
-  // Daemons before 0.5 report an unknown route only in the message.
-  const [, unknownRoute] = /^unknown route \w+ (\/v1\/\S*)$/.exec(String(error.message)) ?? [];
-  const details = error.details ?? (unknownRoute && { unknownRoute });
+  const { details } = error;
   return BzzzError.fromShape({
     code: plainCode(String(error.code)),
     message: String(error.message),

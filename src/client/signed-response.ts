@@ -39,9 +39,10 @@ export function signRequestOf(
   query: Fields = {},
   body: Fields = {},
   raw?: Uint8Array,
-): SignRequest {
-  const { hash = query.hash, path = query.path } = body;
+): SignRequest & { readonly key: string } {
+  const { key = query.key, hash = query.hash, path = query.path } = body;
   return {
+    key: String(key),
     ...({ hash, path } as Pick<SignRequest, 'hash' | 'path'>),
     message: raw ?? decodeMessage(body),
     fresh: body.fresh === true || ['', '1', 'true'].includes(String(query.fresh)),

@@ -10,8 +10,10 @@ it('a command says that a daemon without its route is too old', async () => {
   const home = mkdtempSync(join(tmpdir(), 'bzzz-old-'));
   const socket = join(home, 'old.sock');
   const old = createServer(({ method, url = '' }, response) => {
-    const message = `unknown route ${method} ${url.split('?')[0]}`;
-    response.writeHead(404).end(JSON.stringify({ error: { code: 'NOT_FOUND', message } }));
+    const [unknownRoute] = url.split('?');
+    const message = `unknown route ${method} ${unknownRoute}`;
+    const error = { code: 'NOT_FOUND', message, details: { unknownRoute } };
+    response.writeHead(404).end(JSON.stringify({ error }));
   }).listen(socket);
   const run = async (...args: string[]) =>
     (await inProcess(['--socket', socket, ...args], { home })).stderr;

@@ -127,18 +127,6 @@ it('refuses it on the word of a host that the user has chosen', async () => {
   expect(await client.createKey('k')).toMatchObject({ keyId: KEY.keyId });
 });
 
-it('repeats the check of a key for which hosts of release 0.6 have vouched', async () => {
-  const { client, library, hosts, report, warnings } = await setUp(true);
-  report({});
-  for (const host of hosts) host.checksOrigin = false;
-  await client.createKey('k');
-  expect([ownedKeyId(client.login, 'k'), warnings]).toEqual([KEY.keyId, []]);
-  report({ unverifiedHolders: [FORMER] });
-  for (const host of hosts) host.checksOrigin = true;
-  await expect(library().createKey('k')).rejects.toMatchObject(REFUSED);
-  await expect(client.exportKey('k', 'pem')).rejects.toMatchObject(REFUSED);
-});
-
 it('does not advise forgetting a key on the word of one host', async () => {
   const { client, hosts, report } = await setUp(true);
   report({}, hosts.slice(1));
@@ -192,14 +180,15 @@ it('exports nothing after a lookup that only one host has answered', async () =>
   await expect(client.exportKey('k', 'pem')).rejects.toMatchObject({ code: 'NO_QUORUM' });
 });
 
-it('signs with the key of a former host through one host, but does not pin it', async () => {
-  const { client, library, hosts, report, warnings } = await setUp(true);
+it('signs with the key of a former host through one host only after two have vouched', async () => {
+  const { library, hosts, report } = await setUp(true);
   report({});
-  hosts[1].mode = hosts[2].mode = 'down';
-  await expect(client.sign('k', 'pay')).rejects.toMatchObject(USED);
-  expect(warnings).toContainEqual(WARNING);
-  report({ unverifiedHolders: [FORMER] });
-  await expect(library().sign('k', 'pay')).rejects.toMatchObject(REFUSED);
+  for (const outcome of [{ code: 'NO_QUORUM' }, USED]) {
+    hosts[1].mode = hosts[2].mode = 'down';
+    await expect(library().sign('k', 'pay')).rejects.toMatchObject(outcome);
+    hosts[1].mode = hosts[2].mode = 'up';
+    await library().key('k');
+  }
 });
 
 it.each(['an ordinary link', 'release 0.6'])('checks a key that %s has pinned', async (source) => {

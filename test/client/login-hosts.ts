@@ -41,8 +41,6 @@ export class FakeHost {
   /** The hosts that this one reports. */
   view: readonly HostAddress[] = [];
   members: readonly HostAddress[] | undefined;
-  /** False for a host of release 0.6. */
-  checksOrigin = true;
   /** The former members. Only the hosts of a hardened cluster report them. */
   removed: readonly string[] | undefined;
   delay = async (): Promise<void> => undefined;
@@ -152,8 +150,7 @@ export class FakeHost {
       clusterName: 'lab',
       hosts: this.view,
       members: this.members ?? this.view,
-      ...(this.removed && { hardened: true, removed: this.removed }),
-      ...(this.removed && this.checksOrigin && { checksOrigin: true }),
+      ...(this.removed && { hardened: true, checksOrigin: true, removed: this.removed }),
     };
   }
 }

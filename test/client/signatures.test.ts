@@ -1,5 +1,6 @@
 /** A client without a pinned key verifies each signature against the message, on both platforms. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { decodeField } from '../../src/base/api-input.ts';
 import { BrowserClient } from '../../src/client/browser/browser-client.ts';
 import type { Platform } from '../../src/client/client.ts';
 import type { Host } from '../../src/client/host.ts';
@@ -8,6 +9,7 @@ import { MockHost } from '../../src/client/mock.ts';
 import { ClusterClient } from '../../src/client/node/cluster-client.ts';
 import { MockKeys } from '../../src/client/node/mock-keys.ts';
 import { readJson } from '../../src/client/responses.ts';
+import { signRequestOf } from '../../src/client/signed-response.ts';
 import type { Connector, Signature, SignOptions } from '../../src/client/types.ts';
 import { memoryWrites } from '../../src/client/write-store.ts';
 import { ECDSA_SUITES, FROST_SUITES } from '../../src/threshold/suite-names.ts';
@@ -40,6 +42,17 @@ async function withKey(create: (platform: Platform) => Connector, suite: string)
   await bzzz.call('POST /v1/keys', { body: { name: 'k', suite, threshold: 2, parties: 3 } });
   return { bzzz, lie };
 }
+
+it.each([
+  ['hex', ['', '00fF']],
+  ['base64', ['', 'QQ', 'QR==', '+/8', '+/8=', 'QUJD']],
+  ['utf8', ['', '\ufeffé\r\n\u{1f41d}']],
+] as const)('a client decodes a message in %s as the daemon does', (encoding, messages) => {
+  for (const message of messages) {
+    const expected = decodeField('message', message, encoding);
+    expect([...signRequestOf({}, { message, encoding }).message]).toEqual([...expected]);
+  }
+});
 
 const FALSE = { code: 'BAD_MESSAGE' };
 

@@ -277,16 +277,12 @@ export class ControlClient implements HostClient {
     const { checkedSignature } = await import('../../client/checks/signature.ts');
     const { signRequestOf } = await import('../../client/signed-response.ts');
     const { query, octets, headers } = input;
-    const body = Object(input.body);
     const request = {
-      ...signRequestOf(query, body, octets as Uint8Array | undefined),
+      ...signRequestOf(query, Object(input.body), octets as Uint8Array | undefined),
       publicKey: headers?.[PUBLIC_KEY_HEADER],
     };
-    return checkedSignature(
-      this,
-      pinned ?? String(body.key ?? query?.key),
-      request,
-      async (_, host) => (host === this ? first : send(host)),
+    return checkedSignature(this, pinned ?? request.key, request, async (_, host) =>
+      host === this ? first : send(host),
     );
   }
 

@@ -38,6 +38,6 @@ export class BrowserClient extends Client {
     if (target !== 'POST /v1/sign') return super.call(route, input);
     const { query = Object.fromEntries(new URLSearchParams(search)), body } = Object(input);
     const request = signRequestOf(query, body);
-    return checked(body?.key ?? query.key, request, (await super.call(route, input)) as Signature);
+    return checked(request.key, request, (await super.call(route, input)) as Signature);
   }
 }

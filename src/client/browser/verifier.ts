@@ -9,6 +9,7 @@ import { schnorr, secp256k1, secp256k1_hasher } from '@noble/curves/secp256k1.js
 import { bytesToNumberBE, bytesToNumberLE, concatBytes, equalBytes } from '@noble/curves/utils.js';
 import { sha256, sha512 } from '@noble/hashes/sha2.js';
 import { keccak_256 } from '@noble/hashes/sha3.js';
+import type { EcdsaSuiteName, FrostSuiteName } from '../../threshold/suite-names.ts';
 import type { Claim, Verifier } from '../signed-response.ts';
 import type { Hash } from '../types.ts';
 
@@ -42,39 +43,33 @@ function verifyRistretto({ publicKey, message, signature }: Claim): boolean {
   );
 }
 
-function verifyClaim(claim: Claim): boolean {
-  const { suite, hash = 'sha256', publicKey, message, signature } = claim;
-  switch (suite) {
-    case 'ed25519':
-      return ed25519.verify(signature, message, publicKey, { zip215: false });
-    case 'secp256k1-tr':
-      return schnorr.verify(signature, message, publicKey);
-    case 'secp256k1':
-      return verifyWeierstrass(claim, secp256k1_hasher, 'secp256k1');
-    case 'p256':
-      return verifyWeierstrass(claim, p256_hasher, 'P256');
-    case 'ristretto255':
-      return verifyRistretto(claim);
-    case 'ecdsa-p256':
-      return p256.verify(signature, digest(hash, message), publicKey, { prehash: false });
-    case 'ecdsa-secp256k1': {
-      // The recovery ID follows r and s. It must be right too, because Ethereum relies on it.
-      const parsed = secp256k1.Signature.fromBytes(signature.subarray(0, -1));
-      const signer = parsed
-        .addRecoveryBit(signature[64] ?? -1)
-        .recoverPublicKey(digest(hash, message));
-      return !parsed.hasHighS() && equalBytes(signer.toBytes(), publicKey);
-    }
-    default:
-      return false;
-  }
+/** The recovery ID follows r and s. It must be right too, because Ethereum relies on it. */
+function verifyRecoverable({ hash = 'sha256', publicKey, message, signature }: Claim): boolean {
+  const parsed = secp256k1.Signature.fromBytes(signature.subarray(0, -1));
+  const signer = parsed.addRecoveryBit(signature[64] ?? -1).recoverPublicKey(digest(hash, message));
+  return !parsed.hasHighS() && equalBytes(signer.toBytes(), publicKey);
 }
+
+const BY_SUITE = new Map<string, Verifier['verify']>(
+  Object.entries({
+    ed25519: ({ signature, message, publicKey }) =>
+      ed25519.verify(signature, message, publicKey, { zip215: false }),
+    'secp256k1-tr': ({ signature, message, publicKey }) =>
+      schnorr.verify(signature, message, publicKey),
+    secp256k1: (claim) => verifyWeierstrass(claim, secp256k1_hasher, 'secp256k1'),
+    p256: (claim) => verifyWeierstrass(claim, p256_hasher, 'P256'),
+    ristretto255: verifyRistretto,
+    'ecdsa-p256': ({ hash = 'sha256', signature, message, publicKey }) =>
+      p256.verify(signature, digest(hash, message), publicKey, { prehash: false }),
+    'ecdsa-secp256k1': verifyRecoverable,
+  } satisfies Record<FrostSuiteName | EcdsaSuiteName, Verifier['verify']>),
+);
 
 export const VERIFIER: Verifier = {
   digest,
   verify(claim) {
     try {
-      return verifyClaim(claim);
+      return BY_SUITE.get(claim.suite)?.(claim) ?? false;
     } catch {
       // A point or a scalar is malformed.
       return false;

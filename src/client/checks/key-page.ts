@@ -10,7 +10,7 @@ import { pause } from '../../base/pause.ts';
 import { type Key, namedKeys, stateOf } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
 import { hostClock } from '../host-clock.ts';
-import { pageOf, readPage } from '../key-pages.ts';
+import { pageOf } from '../key-pages.ts';
 import { checkListedNames } from '../known-names.ts';
 import { quorumRead, readFromWitnesses } from '../quorum-read.ts';
 import type { RouteInput } from '../types.ts';
@@ -22,7 +22,7 @@ type Read = (page: KeyPage) => (host: HostClient) => Promise<Key[]>;
 
 const factOf = (key: Key): string => `${stateOf(key)} ${key.shadowed}`;
 
-/** Marks every key that its name does not identify, which daemons before 0.6 do not. */
+/** Marks every key that its name does not identify, whatever the host claims. */
 function withShadows(keys: readonly Key[]): Key[] {
   const named = namedKeys(keys);
   return keys.map(({ shadowed: _, ...key }) =>
@@ -75,9 +75,8 @@ export async function confirmedPage(
   if ((await client.witnesses()) === undefined) return client.unchecked('GET /v1/keys', input);
   const { prefix, after, limit, ...others } = input.query ?? {};
   const read: Read = (page) => async (host) => {
-    const list = (query: KeyPage) =>
-      host.unchecked('GET /v1/keys', { ...input, query: { ...others, ...query } });
-    return withShadows(await readPage(list, page));
+    const keys = await host.unchecked('GET /v1/keys', { ...input, query: { ...others, ...page } });
+    return withShadows(pageOf(keys, page));
   };
   const keys = await agreedPage(client, read, {
     prefix: prefix?.toString() || undefined,

@@ -1,6 +1,6 @@
 /**
- * The client for Node. It verifies signatures. With a login, it also pins keys, verifies or confirms the responses of the routes
- * that declare so, and gives the checks their access to single hosts.
+ * The client for Node. It verifies signatures. With a login, it also pins keys, verifies or confirms
+ * the responses of the routes that declare so, and gives the checks their access to single hosts.
  * @module
  */
 
@@ -127,12 +127,9 @@ export class ClusterClient extends Client {
       }
       if (!isSign) return this.send(declared as R, request as RouteInput<R>);
       const given = request as RouteInput<'POST /v1/sign'>;
-      const name = String(given.body?.key ?? given.query?.key);
-      return checkedSignature(
-        client,
-        key ?? name,
-        signRequestOf(given.query, given.body),
-        (choice) => this.send('POST /v1/sign', { ...given, ...choice }),
+      const parsed = signRequestOf(given.query, given.body);
+      return checkedSignature(client, key ?? parsed.key, parsed, (choice) =>
+        this.send('POST /v1/sign', { ...given, ...choice }),
       );
     };
     const mayFallBack = !requireQuorum && !isChecked(declared);

@@ -7,13 +7,17 @@ import { LIMITS } from '../../base/limits.ts';
 import { withPinnedKey } from '../../client/checks/pinned-request.ts';
 import { checkedSignature } from '../../client/checks/signature.ts';
 import type { PinnedKey } from '../../client/known-names.ts';
-import { type SignRequest, signRequestOf } from '../../client/signed-response.ts';
+import { signRequestOf } from '../../client/signed-response.ts';
 import type { Signature } from '../../client/types.ts';
 import { relayJson, type Upstream } from './relay.ts';
 import type { AgentRequest } from './request.ts';
 
 /** @throws BAD_REQUEST, TOO_LARGE. */
-async function parse({ query, body, binary }: AgentRequest): Promise<SignRequest> {
+async function parse({
+  query,
+  body,
+  binary,
+}: AgentRequest): Promise<ReturnType<typeof signRequestOf>> {
   const request = signRequestOf(query, body);
   if (binary === undefined) return request;
   if (binary.size > LIMITS.largeMessageBytes) {
@@ -34,9 +38,10 @@ export async function relaySignature(
 ): Promise<Signature> {
   const client = upstream.client.hostClient(request.signal);
   const parsed = await parse(request);
-  const name = String(request.body?.key ?? request.query.key);
   const send = (pinned: AgentRequest, key?: PinnedKey) =>
-    checkedSignature(client, key ?? name, parsed, (choice) => relayJson(upstream, pinned, choice));
+    checkedSignature(client, key ?? parsed.key, parsed, (choice) =>
+      relayJson(upstream, pinned, choice),
+    );
   // The program would not see the warning that only one host reports the key.
   return withPinnedKey(client, request.route, request, send, { mayFallBack: false });
 }
