@@ -162,7 +162,8 @@ it.each(['k', KEY.keyId])('refuses it if one host is down, and one denies %s', a
   const { client, hosts } = await setUp(true);
   hosts[2].mode = 'down';
   deny(hosts[0], name);
-  await expect(client.sign('k', 'withdraw')).rejects.toMatchObject(REFUSED);
+  const refusal = name === 'k' ? { code: 'NOT_FOUND' } : REFUSED;
+  await expect(client.sign('k', 'withdraw')).rejects.toMatchObject(refusal);
   const verify = client.call('POST /v1/keys/{name}/verify', { path: { name: 'k' } } as never);
   await expect(verify).rejects.toThrow();
   await expect(client.exportKey('k', 'pem')).rejects.toThrow();

@@ -95,12 +95,6 @@ describe('keys()', () => {
     serve(listing([...KEYS, { ...keyOf('k2'), keyId: 'twin' }]));
     expect(await names()).toEqual([...NAMES, 'k2'].sort());
   });
-
-  it.each([{}, { endpoints: ['a'] }])('works with daemons of 0.5: %j', async (options) => {
-    const { serve, names } = await setUp(options);
-    serve(({ fields }) => validate('query', z.strictObject({}), fields) && KEYS);
-    expect(await names()).toEqual(NAMES);
-  });
 });
 
 describe('a new key on hosts that run 0.7', () => {

@@ -176,12 +176,24 @@ it.each([true, false])('compares a result with the pinned key (owned: %s)', asyn
   expect(warnings).toEqual(isOwned ? [] : [expect.stringContaining('is pinned to key 9e9e')]);
 });
 
-it.each(['down', 'lagging'])('signs with one host, if the second is %s', async (state) => {
+it.each([
+  ['down', 'NO_QUORUM'],
+  ['lagging', 'NOT_FOUND'],
+])('signs with one host only for a known key, if the second is %s', async (state, code) => {
   const { b, c, bzzz, signed, warnings } = await setUp();
+  const { serve } = b;
+  const loseSecond = (): void => {
+    if (state === 'down') b.mode = 'down';
+    b.serve = () => Promise.reject(new BzzzError('NOT_FOUND', 'no such key'));
+  };
   c.mode = 'down';
-  if (state === 'down') b.mode = 'down';
-  b.serve = () => Promise.reject(new BzzzError('NOT_FOUND', 'no such key'));
-  expect(await bzzz.sign('ed25519', 'pay')).toEqual(signed);
+  loseSecond();
+  await expect(bzzz.sign('ed25519', 'pay')).rejects.toMatchObject({ code });
+  [b.mode, b.serve] = ['up', serve];
+  const { keyId } = await bzzz.key('ed25519');
+  loseSecond();
+  // The ID is not cached, so it is looked up.
+  expect(await bzzz.sign(keyId, 'pay')).toEqual(signed);
   expect(warnings).toContainEqual(expect.stringContaining('no second host'));
 });
 
