@@ -114,6 +114,7 @@ type OtherField =
   | 'noPermission'
   | 'notDenied'
   | 'offered'
+  | 'open'
   | 'other'
   | 'ours'
   | 'part'
