@@ -6,7 +6,14 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { projectRoot, until } from '../support/cluster.ts';
-import { type Host, Hosts, invitationBy, meshMs, type Peer } from '../support/lan-hosts.ts';
+import {
+  approveAll,
+  type Host,
+  Hosts,
+  invitationBy,
+  meshMs,
+  type Peer,
+} from '../support/lan-hosts.ts';
 import { lanMissing } from '../support/netns.ts';
 import { steps } from '../support/pages.ts';
 
@@ -72,6 +79,7 @@ describe.skipIf(missing !== undefined).each([
       const INVITATION = await invitationBy(first);
       await host.type('bzzz join "$INVITATION"\nbzzz daemon &', { INVITATION });
     }
+    await approveAll([first, second, third]);
     await meshMs([first, second, third], 0);
   });
   afterAll(() => hosts?.remove());
