@@ -79,7 +79,7 @@ it('names the fork when a removal or replacement fails', async () => {
     ['remove', liar.peerId, '--yes', liar.peerId],
     ['replace', 'n3', dov.peerId, '--yes', 'n3'],
   ]) {
-    const { stderr } = await b.cli(['roster', ...words]);
+    const { stderr } = await b.cli(['roster', ...words, '--force']);
     expect(stderr).toContain('the roster has forked');
     expect(stderr).toContain('--from-epoch');
   }
