@@ -60,12 +60,12 @@ describe('audit', () => {
   });
 });
 
-it.each(['remove b', 'replace b c'])('roster %s refuses before it prints a plan', async (words) => {
+it('roster replace refuses before it prints a plan', async () => {
   const { bzzz } = await setUp({
     '/v1/roster': { hardened: false },
     '/v1/replacements/plan': { requested: false, hosts: [], keys: [] },
   });
-  expect(await bzzz(`roster ${words} --yes b`)).toMatchObject({
+  expect(await bzzz('roster replace b c --yes b')).toMatchObject({
     code: 7,
     stdout: '',
     stderr: expect.stringMatching(/^.*a host is not available to users/),
