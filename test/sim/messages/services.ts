@@ -191,7 +191,7 @@ export class Services {
     await catchUp(other, host);
     await approve(other, 'remove', peer);
     if (host.node.roster.view.members.has(peer))
-      await host.call('POST', '/v1/roster/remove', { peer });
+      await host.call('POST', '/v1/roster/remove', { peer, force: true });
   }
 
   /**
