@@ -373,9 +373,9 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     ] as const) {
       const text = randomBytes(LARGE_BYTES / 2).toString('hex');
       const path = `films/${writer.name}`;
-      const stored = await writer.json<{ holders: string[] }>(['put', path, '-'], text);
-      expect(stored.holders).toHaveLength(3);
-      expect((await reader.cli(['get', path])).stdout === text, path).toBe(true);
+      const stored = await writer.json(['put', path, '-', '--ack', 'quorum'], text);
+      expect(stored).toMatchObject({ ack: 'quorum' });
+      expect((await reader.cli(['get', path, '--consistent'])).stdout === text, path).toBe(true);
       const { signature } = await writer.json<{ signature: string }>(
         ['sign', 'large', '--file', '-'],
         text,
