@@ -6,7 +6,6 @@
 import { stat } from 'node:fs/promises';
 import { BzzzError } from '../base/errors.ts';
 import { expectedValue, isDefaultWord } from '../base/setting.ts';
-import { shellQuote } from '../base/shell-quote.ts';
 import {
   type EffectiveConfig,
   hasSource,
@@ -104,7 +103,7 @@ async function checkPrivate(key: SettingKey, file: string): Promise<void> {
   const { yaml, type } = SETTINGS[key];
   if (!type.isSecret || ((await stat(file)).mode & 0o004) === 0) return;
   throw new BzzzError('CONFLICT', `${yaml} is secret, but all users can read ${file}`, {
-    hint: `run \`chmod o-r ${shellQuote(file)}\`; for the packaged service, first give the file to the group bzzz`,
+    hint: "make the file readable only by its owner and the daemon's group; see docs/how-to/notifications.md",
   });
 }
 

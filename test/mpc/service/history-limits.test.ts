@@ -185,7 +185,14 @@ it('a failed reshare is shown as undecided, with its recipients, until another c
   expect(a.party.historyWarnings().map(sentenceOf)).toEqual([
     expect.stringContaining('a failed reshare'),
   ]);
-  await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 60_000 }, forever());
+  const reshare = () =>
+    a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 60_000 }, forever());
+  // The stopped holder may have completed the first reshare.
+  await expect(reshare()).rejects.toMatchObject({
+    details: { waitingFor: expect.arrayContaining([faulty.peerId]) },
+  });
+  fixture.cluster.remove(faulty);
+  await reshare();
   expect(a.party.key(key).undecidedReshare).toBeUndefined();
 });
 

@@ -67,12 +67,13 @@ it('verify accepts the address and the saved record', async () => {
   for (const [valid, ...args] of [
     [true, address],
     [true, address, '--message', 'pay'],
-    [true, 'wallet', '--signature', address, '--message', 'pay'],
-    [true, 'wallet', '--signature-file', file, '--message', 'pay'],
+    [true, 'wallet', '--signature', address, '--message', 'pay', '--path', 'm/7'],
+    [true, 'wallet', '--signature-file', file, '--message', 'pay', '--path', 'm/7'],
+    [false, 'wallet', '--signature', address, '--message', 'pay'],
     [false, address, '--message', 'other'],
     [false, address, '--path', 'm/8'],
     [false, 'release', address],
-    [false, 'wallet', '--signature-file', file, '--message', 'other'],
+    [false, 'wallet', '--signature-file', file, '--message', 'other', '--path', 'm/7'],
   ] as const)
     expect(await json('verify', ...args), args.join(' ')).toMatchObject({ valid });
 });
