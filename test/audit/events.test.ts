@@ -462,8 +462,9 @@ describe('routes', () => {
     const actions = ROUTES.flatMap(({ operation }) => operation.audit?.action ?? []);
     expect(actions.filter((action) => !/^[a-z]+\.[a-z-]+$/.test(action))).toEqual([]);
     // Hosts and users decide on requests through different routes. Issuing and renewing sign too.
-    // Owned keys and results have routes of their own.
+    // Approved invitations, owned keys and results have routes of their own.
     expect(actions.filter((action, i) => actions.indexOf(action) < i)).toEqual([
+      'roster.approve',
       'key.create',
       'key.verify',
       'key.sign',
