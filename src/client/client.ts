@@ -11,7 +11,13 @@ import { bodyOf, bytesOf } from './arguments.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
 import { explicitDefaults } from './consistent-reads.ts';
-import { type Call, Dispatcher, type DispatcherDeps, type HostChoice } from './dispatcher.ts';
+import {
+  type Call,
+  Dispatcher,
+  type DispatcherDeps,
+  type HostChoice,
+  type RunCall,
+} from './dispatcher.ts';
 import { fromBase64, toHex } from './hex.ts';
 import type { Host } from './host.ts';
 import { allKeys } from './key-pages.ts';
@@ -20,7 +26,7 @@ import { KEY_NAME_HEADER } from './key-selection.ts';
 import { followLeaders } from './leaders.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { forEitherRelease } from './previous-release.ts';
-import { Records, type RunCall } from './records.ts';
+import { Records } from './records.ts';
 import { type QueryValues, queryText, readJson } from './responses.ts';
 import { type CallKind, isUnavailable } from './retry-policy.ts';
 import { ALWAYS_RETRIED } from './routes/declared.ts';

@@ -62,6 +62,9 @@ interface CustomCall<T> extends Dispatched {
 
 type AnyCall<T> = Call<T> | CustomCall<T>;
 
+/** Runs a call. If no daemon responds, `fallback` may supply the result instead. */
+export type RunCall = <T>(call: Call<T>, fallback?: () => Promise<T | undefined>) => Promise<T>;
+
 export interface Call<T> extends Dispatched, Pick<HostRequest, 'onSent'> {
   readonly headers?: (host: Host) => Readonly<Record<string, string>>;
   /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */

@@ -21,7 +21,7 @@ import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from
 import { agentOf } from './agents.ts';
 import { badArgument } from './arguments.ts';
 import { isFileAddress } from './consistent-reads.ts';
-import type { AnyHostPolicy, Call, Dispatcher } from './dispatcher.ts';
+import type { AnyHostPolicy, Call, Dispatcher, RunCall } from './dispatcher.ts';
 import { download } from './download.ts';
 import { fromHex, toHex } from './hex.ts';
 import type { Host, HostResponse } from './host.ts';
@@ -65,9 +65,6 @@ import type {
   Written,
 } from './types.ts';
 import type { WriteStore } from './write-store.ts';
-
-/** Runs a call. If no daemon responds, `fallback` may supply the result instead. */
-export type RunCall = <T>(call: Call<T>, fallback?: () => Promise<T | undefined>) => Promise<T>;
 
 export interface RecordsDeps {
   readonly run: RunCall;

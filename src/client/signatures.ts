@@ -8,10 +8,9 @@
 import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError } from '../base/errors.ts';
 import { OPERATION_HEADER, OPERATION_ID } from '../base/token-text.ts';
-import type { Call, HostChoice } from './dispatcher.ts';
+import type { Call, HostChoice, RunCall } from './dispatcher.ts';
 import { base64, toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
-import type { RunCall } from './records.ts';
 import { queryText, readJson } from './responses.ts';
 import type { Signature, SignOptions } from './types.ts';
 
