@@ -44,7 +44,8 @@ spec:
             - { name: invitation, mountPath: /run/bzzz, readOnly: true }
           lifecycle:
             preStop:
-              exec: { command: [bzzz, leave] }
+              # The pod's data is deleted in any case, so a refused departure would only leave a dead member.
+              exec: { command: [sh, -c, 'bzzz leave || bzzz leave --force'] }
           readinessProbe:
             exec: { command: [bzzz, status, --ready] }
             periodSeconds: 10
