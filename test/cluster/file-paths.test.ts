@@ -1,5 +1,6 @@
 /** The file commands with plain paths, on real daemons and with a token. */
 import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
   linkSync,
@@ -307,6 +308,24 @@ describe('directories', () => {
     expect(await output(a, 'get', 'lost/large')).toHaveLength(50_000);
   });
 
+  it('are stored again if the last block of a large file is lost', async () => {
+    const large = randomBytes(3_000_000);
+    const source = local({ large });
+    await output(a, 'put', 'damaged', '--file', source);
+    for (const { dataDir } of [a, b]) {
+      for (const entry of readdirSync(dataDir, { recursive: true, withFileTypes: true })) {
+        const file = join(entry.parentPath, entry.name);
+        const bytes = entry.isFile() ? readFileSync(file) : Buffer.alloc(0);
+        const at = bytes.indexOf(large.subarray(-32));
+        if (at >= 0) writeFileSync(file, bytes.fill(0, at, at + 32), { flag: 'r+' });
+      }
+    }
+    const get = () => run(a, ['get', 'damaged', '--out', local()]);
+    expect((await get()).code).not.toBe(0);
+    expect(await summary('put', 'damaged', '--file', source)).toBe('damaged/: 1 file copied');
+    expect((await get()).code).toBe(0);
+  });
+
   it('take a single file under its own name', async () => {
     const [source, out] = [local({ 'a b.txt': 'text' }), local()];
     await output(a, 'put', 'named/', '--file', join(source, 'a b.txt'));
@@ -369,6 +388,30 @@ describe('directories', () => {
     expect(stderr).toMatch(/empty directory\n.*symbolic link\n.*not a regular file\n$/);
   });
 
+  it.each([[[]], [['--for', 'self']]])('replace only unmodified copies %j', async (readers) => {
+    const [path, out] = [`edited${readers.length}`, local()];
+    const store = (text: string) =>
+      output(a, 'put', path, '--file', local({ a: text, b: text }), ...readers);
+    await store('one');
+    await output(a, 'get', path, '--out', out);
+    writeFileSync(join(out, 'b'), 'mine');
+    await store('two');
+    await fails(8, 'b has content that is not stored', 'get', path, '--out', out);
+    expect(filesIn(out)).toEqual({ a: 'two', b: 'mine' });
+    await output(a, 'get', path, '--out', out, '--force');
+    expect(filesIn(out)).toEqual({ a: 'two', b: 'two' });
+  });
+
+  it('do not share a local file between names that differ in case', async () => {
+    await output(a, 'put', 'case', '--file', local({ A: 'upper', a: 'lower' }));
+    const out = local({ A: 'upper' });
+    // This is how a file system that ignores case appears.
+    linkSync(join(out, 'A'), join(out, 'a'));
+    await fails(8, 'are the same local file', 'get', 'case', '--out', out, '--force');
+    unlinkSync(join(out, 'a'));
+    expect(await summary('get', 'case', '--out', out)).toBe('case/: 1 file copied, 1 unchanged');
+  });
+
   it('are never written outside the target', async () => {
     await output(a, 'put', 'jail', '--file', local({ a: 'new', 'sub/b': 'new' }));
     // This is the encoding of `../escaped`, which is not a valid name.
@@ -388,7 +431,7 @@ describe('directories', () => {
       expect(filesIn(outside)).toEqual({ a: 'old' });
     }
     linkSync(join(outside, 'a'), join(out, 'a'));
-    expect(await summary('get', 'jail', '--out', out)).toBe('jail/: 2 files copied, 2 skipped');
+    expect(await summary('get', 'jail', '--out', out, '--force')).toMatch(/2 files copied, 2 skip/);
     expect(filesIn(outside)).toEqual({ a: 'old', 'out/a': 'new', 'out/sub/b': 'new' });
   });
 

@@ -198,13 +198,13 @@ export function addRecords(program: Command, act: Act): void {
     .option(...CONSISTENT)
     .option('--fast', 'Return the first valid replica of a built-in record')
     .option('--sealed', 'Print the stored bytes without decrypting them')
+    .option('--force', 'In a directory copy, also replace local files whose content is not stored')
     .addHelpText(
       'after',
       `
 For a directory, --at TIME copies the files as they were at that time, even after \`bzzz rm -r\`.
-The command refuses to write through a symbolic link inside the target directory, but replaces
-any regular file there. Any host can add files to a shared directory, or replace a file with a
-directory, so copy into a directory that holds nothing else.`,
+It replaces a local file only if that is a copy of another version, and follows no symbolic link
+inside the target directory.`,
     )
     .action(act<GetOptions>((context, options, [path = '']) => get(context, path, options)));
   program

@@ -1,21 +1,24 @@
 /**
  * `get` into a local directory. Any host can choose the stored names, so they are confined to that
  * directory: they contain no `..`, and no symbolic link inside it is followed. Local files that the
- * store lacks are kept.
+ * store lacks are kept, and so are those whose content it lacks.
  * @module
  */
 
 import { createReadStream, type Stats } from 'node:fs';
 import { lstat, mkdir, stat } from 'node:fs/promises';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
-import { BzzzError, systemCode, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, type ErrorCode, systemCode, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { forEachConcurrently } from '../../../base/worker-pool.ts';
+import { ignoreMissing } from '../../../system/atomic-write.ts';
 import { peekPreamble } from '../../../ucxl/encrypted/preamble.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { displayName } from '../../terminal/file-arguments.ts';
 import { failure, writeOutput } from '../../terminal/output-file.ts';
+import { tryStat } from '../../terminal/stream-files.ts';
 import { listingWarnings, type Problem, requireNoProblems, runBatch, WORKERS } from './batch.ts';
 import {
   filesBelow,
@@ -26,12 +29,20 @@ import {
 } from './directories.ts';
 import { findVersion, timeOption } from './find-version.ts';
 import { contentHashOf, localPath, unreadable } from './local-files.ts';
-import { conflictError, isSameStream, openContent, type ReadFlags, withPin } from './read.ts';
+import {
+  conflictError,
+  isSameStream,
+  openContent,
+  type ReadFlags,
+  streamContent,
+  withPin,
+} from './read.ts';
 
 interface TreeOptions extends ReadFlags {
   readonly out: string;
   readonly at?: string;
   readonly sealed?: boolean;
+  readonly force?: boolean;
 }
 
 interface Source {
@@ -47,6 +58,16 @@ interface Item extends Source {
 }
 
 const MOVE_AWAY = 'move it away, or specify another directory with --out';
+const RENAME = 'rename the stored file with `bzzz put NEW --copy OLD` and `bzzz rm OLD`';
+/** How many of the latest versions a local file is compared with. */
+const COMPARED_VERSIONS = { byHash: 1_000, decrypted: 32 };
+const UNREADABLE: readonly ErrorCode[] = [
+  'NOT_FOUND',
+  'GONE',
+  'NOT_A_READER',
+  'UNAUTHORISED',
+  'BAD_MESSAGE',
+];
 
 export async function getTree(
   context: Context,
@@ -75,27 +96,24 @@ export async function getTree(
   const directories = new Set(items.flatMap(({ relative }) => parentsOf(relative)));
   const files = items.map(({ relative }) => relative).filter((one) => !directories.has(one));
   await prepareTarget(context, out, [...directories], files);
+  const twins = Map.groupBy(
+    files.map((one) => localPath(out, one)),
+    (file) => file.toUpperCase(),
+  );
   await runBatch(context, {
     directory,
     verb: 'copied',
     items,
     skipped,
     warnings: listingWarnings(listing),
-    continuesAfter: [
-      'NOT_FOUND',
-      'GONE',
-      'NOT_A_READER',
-      'UNAUTHORISED',
-      'BAD_MESSAGE',
-      'CONFLICT',
-      'DISK_FAILED',
-    ],
+    continuesAfter: [...UNREADABLE, 'CONFLICT', 'DISK_FAILED'],
     async work(item) {
       const { address, pin, conflicts = 0 } = item;
       if (pin === null || conflicts > 0) throw conflictError(address, conflicts, '--at');
       if (directories.has(item.relative)) throw bothError(address);
       const file = localPath(out, item.relative);
-      const isWritten = await download(context, reader, { address, pin }, file, options.sealed);
+      await requireOwnFile(file, twins.get(file.toUpperCase()) ?? []);
+      const isWritten = await download(context, reader, { address, pin }, file, options);
       return isWritten ? { pin, file } : undefined;
     },
   });
@@ -114,7 +132,7 @@ export async function fileInDirectory(
 const bothError = (address: string): BzzzError =>
   new BzzzError('CONFLICT', `${displayName(address)} is both a file and a directory`, {
     why: 'a local file system cannot hold both, so only the directory is copied',
-    hint: 'rename the file with `bzzz put NEW --copy OLD` and `bzzz rm OLD`',
+    hint: RENAME,
   });
 
 const latestSources = (files: readonly StoredFile[], { stale }: ReadFlags): readonly Source[] =>
@@ -183,21 +201,21 @@ function obstacle(info: Stats, wanted: Kind): string | undefined {
   return isWanted ? undefined : `exists and is not a ${wanted}`;
 }
 
-/** @returns false if the file already has the content. */
+/**
+ * @returns false if the file already has the content.
+ * @throws CONFLICT if the file has content that is not stored, unless `force` is set.
+ */
 async function download(
   context: Context,
   client: ControlClient,
   { address, pin }: { readonly address: string; readonly pin: string },
   file: string,
-  sealed = false,
+  { sealed = false, force = false }: TreeOptions,
 ): Promise<boolean> {
+  const found = await lstat(file).catch(ignoreMissing).catch(failure(file, {}));
   // A file that cannot be read counts as different.
-  const size = await lstat(file).then(
-    (info) => info.size,
-    () => Number.POSITIVE_INFINITY,
-  );
   const hash =
-    size > LIMITS.chunkedBytes
+    found === undefined || found.size > LIMITS.chunkedBytes
       ? undefined
       : await contentHashOf(file, context.signal).catch(() => undefined);
   if (hash === pin && (sealed || !(await looksEncrypted(file)))) return false;
@@ -209,15 +227,65 @@ async function download(
       if (await isSameStream(content.parts, () => createReadStream(file))) return false;
       content = await open();
     }
+    if (found && !force && !(hash && (await isStoredVersion(client, address, file, hash)))) {
+      throw new BzzzError('CONFLICT', `${file} has content that is not stored`, {
+        why: 'it matches no recent version of the file, so replacing it would lose data',
+        hint: 'store it with `bzzz put`, move it away, or add --force to replace it',
+      });
+    }
     await writeOutput(context, file, content.parts, {
       secret,
       umask: true,
       inTree: true,
+      create: found === undefined,
       hint: 'check the permissions and the free space',
     });
     return true;
   } finally {
     await content.close();
+  }
+}
+
+/** Whether a local file with this content hash is an unmodified copy of a recent version. */
+async function isStoredVersion(
+  client: ControlClient,
+  address: string,
+  file: string,
+  hash: string,
+): Promise<boolean> {
+  const query = { address, limit: COMPARED_VERSIONS.byHash };
+  const history = await client.invoke('GET /v1/records/history', { query });
+  const versions = history.flatMap((one) => [one, ...one.siblings]).reverse();
+  if (versions.some(({ pin }) => pin === hash)) return true;
+  const encrypted = versions.flatMap(({ pin, type }) =>
+    pin && type === ENCRYPTED_TYPE ? pin : [],
+  );
+  for (const pin of encrypted.slice(0, COMPARED_VERSIONS.decrypted)) {
+    const plaintext = streamContent(client, { address: withPin(address, pin) });
+    try {
+      if (await isSameStream(plaintext, () => createReadStream(file))) return true;
+    } catch (thrown) {
+      // A version that this client cannot read is no copy of the file.
+      if (!UNREADABLE.includes(toBzzzError(thrown).code)) throw thrown;
+    }
+  }
+  return false;
+}
+
+/**
+ * Checks that names that differ only in case are separate local files. If the file does not exist
+ * yet, only one of the downloads can create it.
+ * @throws CONFLICT.
+ */
+async function requireOwnFile(file: string, twins: readonly string[]): Promise<void> {
+  const inode = async (path: string) => (await tryStat(path))?.ino;
+  const own = twins.length < 2 ? undefined : await inode(file);
+  for (const twin of own === undefined ? [] : twins) {
+    if (twin === file || (await inode(twin)) !== own) continue;
+    throw new BzzzError('CONFLICT', `${file} and ${twin} are the same local file`, {
+      why: 'the file system ignores the case of names',
+      hint: RENAME,
+    });
   }
 }
 

@@ -9,6 +9,7 @@ import { withByteProgress } from '../../terminal/byte-progress.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { addressArgument, fileNameOf, withPath } from '../../terminal/file-arguments.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 import { writeStdout } from '../../terminal/standard-streams.ts';
 import { isPlainText, visibleContent } from '../../terminal/text.ts';
 import { SLOW_MS, whileSlow } from '../../terminal/while-waiting.ts';
@@ -29,6 +30,7 @@ export interface GetOptions extends ReadFlags {
   readonly fast?: boolean;
   readonly sealed?: boolean;
   readonly out?: string;
+  readonly force?: boolean;
 }
 
 export async function get(context: Context, path: string, options: GetOptions): Promise<void> {
@@ -38,7 +40,7 @@ export async function get(context: Context, path: string, options: GetOptions): 
       hint: 'remove --json, and use `bzzz resolve --json` for the metadata',
     });
   }
-  if (out === '') throw new BzzzError('BAD_USAGE', '--out is empty');
+  if (out === undefined) refuseOptions({ force: options.force }, 'without an output file');
   const client = await readingClient(context, options);
   if (out === undefined) {
     const hint = (quoted: string): string => `copy it with \`bzzz get ${quoted} --out DIR\``;

@@ -5,6 +5,8 @@
  */
 
 import { createReadStream } from 'node:fs';
+import { Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import type { PeerId } from '../../../base/brands.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
@@ -31,7 +33,7 @@ import {
 } from './directories.ts';
 import { checkExcludes } from './exclude.ts';
 import { contentHashOf, type LocalFile, scanTree } from './local-files.ts';
-import { isSameStream, openContent, readersOf, streamContent, withPin } from './read.ts';
+import { isSameStream, readersOf, streamContent, withPin } from './read.ts';
 
 interface TreeUpload {
   /** The local directory. */
@@ -175,13 +177,14 @@ async function storedFiles(
   return { stored, warnings: listingWarnings(listing) };
 }
 
-/** Large content can have been deleted or lost although its version remains. */
+/** Reads all of a content, because any block of it can be lost although its version remains. */
 async function isAvailable(client: ControlClient, address: string): Promise<boolean> {
   try {
-    await (await openContent(client, { address }, true)).close();
+    await finished(Readable.from(streamContent(client, { address }, true)).resume());
     return true;
   } catch (thrown) {
-    if (isMissing(thrown)) return false;
+    // The daemon ends a response at a missing block. If it is really gone, the write reports that.
+    if (isMissing(thrown) || toBzzzError(thrown).code === 'DAEMON_UNREACHABLE') return false;
     throw thrown;
   }
 }
@@ -198,10 +201,6 @@ async function compare(
   if (conflicts !== undefined) return 'different';
   const encrypts = Array.isArray(readers);
   const isSameHash = !encrypts && (await contentHashOf(file, signal)) === pin;
-  if (isSameHash && size > LIMITS.contentBytes) {
-    if (!(await isAvailable(client, address))) return 'different';
-    if (type === undefined) return 'same';
-  }
   // This also fails if small content is lost.
   const found = await client
     .invoke('GET /v1/records/resolve', { query: { address } })
@@ -209,7 +208,11 @@ async function compare(
       if (!isMissing(thrown)) throw thrown;
     });
   if (found === undefined) return 'different';
-  if (isSameHash && (type ?? found.type) === found.type) return 'same';
+  if (isSameHash && (type ?? found.type) === found.type) {
+    // Large content is local only if the host has every block.
+    const isComplete = size <= LIMITS.contentBytes || found.source === 'local';
+    return isComplete || (await isAvailable(client, address)) ? 'same' : 'different';
+  }
   if (found.type !== ENCRYPTED_TYPE || readers === 'all') return 'different';
   if (
     encrypts &&
