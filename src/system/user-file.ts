@@ -3,15 +3,18 @@
  * file's owner, mode, ACL and extended attributes, syncs it, and renames it over the target of any
  * symbolic links.
  *
- * Where a rename would lose something or is impossible, the file is overwritten in place: it has
- * hard links, is a mount point, is in a read-only directory, or has attributes that this user cannot
- * set. A full disk then still leaves the old content, but a crash can leave a mixture. Devices, pipes
- * and descriptors such as `/dev/stdout` are written directly.
+ * Where a rename would lose something or is impossible, the file is overwritten in place: it is a
+ * mount point, is in a read-only directory, or has attributes that this user cannot set. A full disk
+ * then still leaves the old content, but a crash can leave a mixture. A file with hard links is
+ * refused. Devices, pipes and descriptors such as `/dev/stdout` are written directly.
+ *
+ * The temporary file of a secret has no name until it is complete (O_TMPFILE), so that a crash
+ * leaves no part of it behind.
  * @module
  */
 
 import { createHash, randomBytes } from 'node:crypto';
-import { rmSync, type Stats, write } from 'node:fs';
+import { constants, rmSync, type Stats, write } from 'node:fs';
 import {
   type FileHandle,
   lstat,
@@ -35,6 +38,7 @@ import { Program } from './program.ts';
 import { renameWithoutReplacing } from './rename-without-replacing.ts';
 
 type Write = (part: Uint8Array) => Promise<void>;
+type Approve = (temporary: string) => Promise<boolean>;
 
 /** Bytes, parts, or a function that writes the parts. */
 export type Content =
@@ -58,7 +62,10 @@ export interface FileOptions extends LockOptions {
   readonly secret?: boolean | undefined;
   /** Fail with EEXIST instead of replacing a file, or of following a link to a missing one. */
   readonly create?: boolean | undefined;
-  /** Also replace a file that this user cannot write, if its directory allows it. */
+  /**
+   * Also replace a file that this user cannot write, if its directory allows it, and one with hard
+   * links, whose other names keep the old content.
+   */
   readonly force?: boolean | undefined;
   /**
    * The file is part of a copied tree. A new file is not locked, which would start a process for
@@ -73,6 +80,8 @@ export interface FileOptions extends LockOptions {
 
 /** Errors of a directory or mount point that does not allow a new file or a rename. */
 const NO_RENAME: readonly string[] = ['EACCES', 'EPERM', 'EROFS', 'EBUSY', 'EXDEV'];
+/** Node lacks this flag of Linux. Elsewhere, opening a directory for writing fails. */
+const O_TMPFILE = 0o20000000 | constants.O_DIRECTORY;
 const CHUNK_BYTES = 1 << 20;
 /** An overwrite keeps this much of the old content in memory, to restore it after a failure. */
 const UNDO_BYTES = 64 << 20;
@@ -142,10 +151,14 @@ export class UserFile implements AsyncDisposable {
    * Replaces the content. Call it at most once.
    * @param approve runs when all of `content` is in the temporary file. If it returns false, the
    * file stays as it was.
-   * @throws CONFLICT if a program that ignores the lock has changed the file since `read`; file
-   * system errors; any error of `content` or `approve`.
+   * @throws CONFLICT if the file has hard links, or a program that ignores the lock has changed it
+   * since `read`; file system errors; any error of `content` or `approve`.
    */
-  async write(content: Content, approve?: (temporary: string) => Promise<boolean>): Promise<void> {
+  write(content: Content, approve?: Approve): Promise<void> {
+    return this.#write(content, this.#options.secret === true && approve === undefined, approve);
+  }
+
+  async #write(content: Content, hides: boolean, approve?: Approve): Promise<void> {
     const target = this.#target;
     if (target?.kind === 'descriptor') return pour(content, target.fd);
     if (target?.kind !== 'file') {
@@ -155,6 +168,13 @@ export class UserFile implements AsyncDisposable {
     const { path } = target;
     const old = this.#old;
     const before = await old?.file.stat();
+    const { force, inTree } = this.#options;
+    if (before !== undefined && before.nlink > 1 && !force && !inTree) {
+      throw new BzzzError('CONFLICT', `cannot replace ${this.#path}: it has other hard links`, {
+        why: 'only one of its names could be replaced atomically',
+        hint: 'replace the file with a copy, or make the other names symbolic links',
+      });
+    }
     const isExposed = before !== undefined && (await wouldExpose(path, before, this.#options));
     const overwrite = async (source: Source, refused?: unknown): Promise<void> => {
       if (old === undefined || old.readOnly !== undefined) throw refused;
@@ -163,7 +183,7 @@ export class UserFile implements AsyncDisposable {
     };
 
     let refused: unknown;
-    let staged = await this.#createTemporary(path).catch((thrown: unknown) => {
+    let staged = await this.#createTemporary(path, hides).catch((thrown: unknown) => {
       if (old === undefined || !NO_RENAME.includes(systemCode(thrown))) throw thrown;
       refused = thrown;
     });
@@ -171,19 +191,18 @@ export class UserFile implements AsyncDisposable {
       await this.#checkUnchanged();
       return overwrite(memorySource(content), refused);
     }
-    staged ??= await this.#createTemporary(join(tmpdir(), 'bzzz'));
+    staged ??= await this.#createTemporary(join(tmpdir(), 'bzzz'), hides);
     await using file = staged.file;
     await pour(content, file.fd);
     await file.sync();
     if (approve !== undefined && !(await approve(staged.path))) return;
     if (refused === undefined) {
-      const isFaithful =
-        old === undefined ||
-        isExposed ||
-        ((before?.nlink === 1 || this.#options.inTree) && (await copyAttributes(old.file, file)));
+      const isFaithful = old === undefined || isExposed || (await copyAttributes(old.file, file));
       if (isFaithful || old.readOnly !== undefined) {
         if (!isFaithful) await file.chmod((before?.mode ?? 0o600) & 0o777);
         await this.#checkUnchanged();
+        if (staged.isHidden && !(await giveName(file, staged.path)))
+          return await this.#write(file.createReadStream({ start: 0, autoClose: false }), false);
         refused = await renameDurably(staged.path, path, this.#options.create);
         if (refused === undefined) return;
       }
@@ -238,18 +257,23 @@ export class UserFile implements AsyncDisposable {
     this.#temporaries.clear();
   }
 
-  async #createTemporary(beside: string): Promise<{ file: FileHandle; path: string }> {
+  /** @param hides create the file without its name, if the file system can. */
+  async #createTemporary(beside: string, hides: boolean) {
     const { secret, umask, mode: given = 0o644 } = this.#options;
     const isPrivate = secret || this.#old !== undefined;
     const mode = isPrivate ? 0o600 : given;
     const isLong = Buffer.byteLength(basename(beside)) > LONG_NAME_BYTES;
     const stem = isLong ? join(dirname(beside), 'bzzz') : beside;
     const path = `${stem}.${randomBytes(6).toString('hex')}.part`;
-    const file = await open(path, 'wx+', mode);
+    // If the directory is the problem, the second attempt reports it.
+    const hidden = hides
+      ? await open(dirname(path), O_TMPFILE | constants.O_RDWR, mode).catch(() => undefined)
+      : undefined;
+    const file = hidden ?? (await open(path, 'wx+', mode));
     this.#temporaries.add(path);
     // This undoes the umask, so a failure, as on FAT, never leaves the file more readable.
     if (isPrivate || !umask) await file.chmod(mode).catch(() => {});
-    return { file, path };
+    return { file, path, isHidden: hidden !== undefined };
   }
 
   async #checkUnchanged(): Promise<void> {
@@ -344,6 +368,13 @@ async function copyAttributes(from: FileHandle, to: FileHandle): Promise<boolean
     return false;
   }
 }
+
+/** Node's `link` does not follow the descriptor's entry in `/proc`, so ln(1) makes the call. */
+const giveName = (file: FileHandle, path: string): Promise<boolean> =>
+  realpath('/proc/self/fd')
+    .then((descriptors) => succeeds('ln', '-L', `${descriptors}/${file.fd}`, path))
+    // The caller copies the content to a named file instead.
+    .catch(() => false);
 
 async function succeeds(tool: string, ...args: readonly string[]): Promise<boolean> {
   const { code } = await Program.run(tool, args, { ...TOOL_OPTIONS, stdout: 'ignore' });

@@ -140,7 +140,7 @@ describe('an x25519 key', () => {
     const child = start(argsOf(`${command} box --out @never`), { home, env: a.env });
     onTestFinished(() => void child.kill('SIGKILL'));
     await new Promise((written) => child.stdin?.write(file.subarray(0, -1), written));
-    await until('it writes', () => leftovers().some((name) => name.endsWith('.part')));
+    await until('it writes', () => leftovers().length > 0);
     child.kill('SIGINT');
     await once(child, 'exit');
     expect([existsSync(at('never')), leftovers()]).toEqual([false, []]);

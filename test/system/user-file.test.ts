@@ -93,14 +93,31 @@ describe('replacing a file', () => {
     }
   });
 
-  it('keeps hard links', async () => {
+  it('refuses a file with hard links, or changes only its own name', async () => {
     create(0o644);
     linkSync(file, join(dir, 'other'));
-    for (const content of ['short', 'long'.repeat(600_000)]) {
-      await replaceFile(file, [Buffer.from(content)]);
-      expect(text(join(dir, 'other')) === content).toBe(true);
-    }
+    await expect(replaceFile(file, NEW)).rejects.toMatchObject({ code: 'CONFLICT' });
+    await replaceFile(file, NEW, { force: true });
+    expect([text(), text(join(dir, 'other'))]).toEqual(['new', 'the old content']);
     expect(readdirSync(dir)).toEqual(['file', 'other']);
+  });
+
+  it('leaves no part of a secret if it is killed', () => {
+    create(0o600);
+    const code = `await replaceFile('file', async (write) => {
+      await write(Buffer.from('secret'));
+      process.kill(process.pid, 'SIGKILL');
+    }, { secret: true });`;
+    expect(spawnSync(process.execPath, node(code), { cwd: dir }).signal).toBe('SIGKILL');
+    expect([text(), readdirSync(dir)]).toEqual(['the old content', ['file']]);
+  });
+
+  it.skipIf(!canMount)('writes a secret without a working ln', () => {
+    const code = `await replaceFile('file', [Buffer.from('new')], { secret: true });`;
+    const script = 'mount --bind /bin/false /bin/ln; "$@"';
+    const command = ['-rm', 'sh', '-ec', script, 'sh', process.execPath, ...node(code)];
+    execFileSync('unshare', command, { cwd: dir });
+    expect([text(), modeOf(), readdirSync(dir)]).toEqual(['new', 0o600, ['file']]);
   });
 
   it('writes to a named pipe, and appends to a descriptor', async () => {

@@ -115,7 +115,7 @@ describe('replacing a snapshot', () => {
   const store = (name: string, bytes: Buffer) =>
     storeSnapshot(at(name), Readable.from([bytes]), head);
 
-  it('keeps each earlier file that restores more, even if it is overwritten in place', async () => {
+  it('keeps each earlier file that restores more, even if it has a hard link', async () => {
     await store('nightly.snap', original);
     linkSync(at('nightly.snap'), at('hard-link.snap'));
     for (const name of ['nightly.snap.earlier', 'nightly.snap.earlier-2']) {

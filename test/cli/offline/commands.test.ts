@@ -44,7 +44,7 @@ const home = mkdtempSync(join(tmpdir(), 'bzzz-offline-'));
 const at = (name: string): string => join(home, name);
 const write = (name: string, bytes: string | Uint8Array): void =>
   writeFileSync(at(name), bytes, { mode: 0o600 });
-const unfinished = (): string[] => readdirSync(home).filter((name) => name.endsWith('.part'));
+const unfinished = (): string[] => readdirSync(home).filter((name) => /\.(part|lock)$/.test(name));
 
 /** In a command line, `@name` is a file in the test's directory. */
 const argsOf = (line: string): string[] =>
@@ -462,7 +462,7 @@ describe('offline decrypt', () => {
     const child = start(argsOf(`${DECRYPT} - --out @never`), { home });
     onTestFinished(() => void child.kill('SIGKILL'));
     await new Promise((written) => child.stdin?.write(file.subarray(0, -1), written));
-    await until('plaintext is written', () => unfinished().length > 0);
+    await until('the output is open', () => unfinished().length > 0);
     child.kill('SIGINT');
     await once(child, 'exit');
     expect(unfinished()).toEqual([]);
