@@ -5,6 +5,7 @@
 import { toHex } from '../../base/bytes.ts';
 import { contentPin } from '../../base/codec.ts';
 import { openLeaderHead } from '../../election/record/head.ts';
+import type { ResultResponse } from '../../mpc/api/responses.ts';
 import { verifyCertificate } from '../../mpc/certificate/certificate.ts';
 import { openProposal } from '../../mpc/proposal.ts';
 import { openResult, RESULT_TYPE } from '../../mpc/protocols/sign/machine/result.ts';
@@ -21,7 +22,7 @@ import { type ProtocolAddress, parseProtocolAddress } from '../../ucxl/protocol-
 import type { Opened } from '../../ucxl/resolver.ts';
 import { asResultAddress } from '../../ucxl/result-address.ts';
 import type { Records } from './records.ts';
-import { findResult } from './results.ts';
+import { findResult, noResult } from './results.ts';
 
 interface Deps {
   readonly records: Records;
@@ -48,13 +49,34 @@ export class BuiltInRecords {
     return { kind: known.record, ...(fields && { fields: jsonFields(fields) }) };
   }
 
+  /**
+   * A holder can publish a false signature, so this replaces the resolver's choice among the records
+   * of a result with the one that `findResult` chooses. It returns any other record unchanged.
+   * @throws NOT_FOUND if every record is false; the errors of the store.
+   */
+  async checked(found: Opened): Promise<Opened> {
+    const { records, party } = this.#deps;
+    const target = found.writer === null ? undefined : asResultAddress(found.address);
+    if (target === undefined) return found;
+    const bytes = await readAll(found.read(), found.size);
+    const result =
+      (await party.results.read(target, [bytes])) ??
+      (await findResult(records, party.results, target));
+    if (result === undefined) throw noResult(target);
+    return result.record === toHex(bytes) ? found : this.#open(result);
+  }
+
   /** Opens a result that is in this host's memory, but may not have reached the DHT yet. */
   async unpublished(text: string): Promise<Opened | undefined> {
     const { party, roster } = this.#deps;
-    const { clusterId, name } = roster.chain.genesis;
     const target = asResultAddress(text);
-    const found = target?.cluster === name && (await party.results.read(target, []));
-    if (!found) return undefined;
+    const found =
+      target?.cluster === roster.chain.genesis.name && (await party.results.read(target, []));
+    return found ? this.#open(found) : undefined;
+  }
+
+  #open(found: ResultResponse): Opened {
+    const { roster } = this.#deps;
     const bytes = new Uint8Array(Buffer.from(found.record, 'hex'));
     return {
       address: found.address,
@@ -62,7 +84,7 @@ export class BuiltInRecords {
       pin: contentPin(bytes),
       type: RESULT_TYPE,
       size: bytes.length,
-      writer: openResult(bytes, clusterId).author,
+      writer: openResult(bytes, roster.chain.genesis.clusterId).author,
       time: null,
       source: 'cache',
       stale: false,
@@ -76,15 +98,12 @@ export class BuiltInRecords {
     address: string,
     bytes: Uint8Array,
   ): Promise<object | undefined> {
-    const { records, party, roster } = this.#deps;
+    const { party, roster } = this.#deps;
     const { clusterId, name, founder, founderName, policy } = roster.chain.genesis;
     switch (known.record) {
       case 'result': {
         const target = asResultAddress(address);
-        if (target === undefined) return undefined;
-        return (
-          (await party.results.read(target, [bytes])) ?? findResult(records, party.results, target)
-        );
+        return target && party.results.read(target, [bytes]);
       }
       case 'certificate': {
         const key = verifyCertificate(bytes, clusterId).keyInfo;

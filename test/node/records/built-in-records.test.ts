@@ -1,7 +1,11 @@
 /** The commands and routes that read built-in records, against three real nodes in this process. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
+import { compareText, toHex } from '../../../src/base/bytes.ts';
+import { contentPin } from '../../../src/base/codec.ts';
+import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { series } from '../../../src/ucxl/address.ts';
 import { eventsAddress, proposalAddress } from '../../../src/ucxl/protocol-addresses.ts';
 import { admin, firstList, user } from '../../access/support.ts';
@@ -93,6 +97,29 @@ it("verify does not accept a derived key's result as that of the key", async () 
       stdout: 'valid: key solana at path m/7 signed this message\n',
     });
   }
+});
+
+it('get does not return a false signature that a holder has published', async () => {
+  const { call, node } = world.target;
+  const request = { key: 'wallet', message: 'refund', encoding: 'utf8', fresh: true };
+  const { address, signature } = await call<typeof signed>('POST', '/v1/sign', request);
+  const { clusterId } = node.roster.view;
+  const read = async () => {
+    const file = join(world.honest.dir, 'refund');
+    expect((await bzzz('get', address, '--out', file)).code).toBe(0);
+    return readFileSync(file);
+  };
+  const { record } = openResult(await vi.waitFor(read, 30_000), clusterId);
+  const { resolver } = world.honest.node.records;
+  // The resolver prefers the record with the smallest hash.
+  const [forged] = Array.from({ length: 256 }, (_, i) =>
+    signResult(
+      { ...record, signature: record.signature.with(5, i).with(6, 255 - record.signature[6]!) },
+      world.mallory.signer,
+    ),
+  ).sort((a, b) => compareText(contentPin(a), contentPin(b)));
+  await resolver.publish(address, forged!);
+  expect(toHex(openResult(await read(), clusterId).record.signature)).toBe(signature);
 });
 
 it('a search for built-in records says how to read them', async () => {
