@@ -142,6 +142,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     ...storage,
     clusterId,
     direct,
+    peerSpace,
     speed: deps.speed,
     roundTrip,
     clock,

@@ -172,7 +172,7 @@ export class VersionWriter {
   /**
    * Checks that a quorum is there if the write requires one, and fetches the versions on which the
    * write depends.
-   * @throws NO_QUORUM; TOO_LARGE if this host has no space for them.
+   * @throws NO_QUORUM; TOO_LARGE or DISK_FAILED if this host has no space for them.
    */
   async readMajority(address: Address, options: WriteOptions): Promise<void> {
     const { exchange, members } = this.#deps;
@@ -181,12 +181,14 @@ export class VersionWriter {
     if (required === 'quorum') {
       const connected = isReplicated ? exchange.syncPeers().length : 0;
       const need = majority(members().length);
-      // Other writes are ordered by the voters or by their only author, so connections are enough.
-      const mustRead = connected + 1 < need || (ifVersion === undefined && isShared(address));
+      // The voters order a conditional write. An address's only author orders the others, unless
+      // its disk may be an older copy. In both cases, connections are enough.
+      const isOrdered = isShared(address) ? ifVersion !== undefined : exchange.catchUp.isDone;
+      const mustRead = connected + 1 < need || !isOrdered;
       if (!isReplicated && need > 1) throw this.#noQuorum(at, false);
       if (isReplicated && mustRead) {
-        const { ofMembers, quotaError } = await exchange.catchUp.quorum.readMembers(at);
-        if (!ofMembers) throw quotaError ?? this.#noQuorum(at, true);
+        const { ofMembers, spaceError } = await exchange.catchUp.quorum.readMembers(at);
+        if (!ofMembers) throw spaceError ?? this.#noQuorum(at, true);
       }
     }
     if (ifVersion !== undefined && isShared(address) && isReplicated)
@@ -213,13 +215,13 @@ export class VersionWriter {
     // The vote reveals the voters' versions, but a quorum write may be mostly on other members.
     // Nor does it reveal the loser of a tie, which the client may have read.
     if (seq > ifVersion || (seq === ifVersion && exchange.isVoteEnough && !isOrdered)) return;
-    const { ofVoters, quotaError } = await exchange.catchUp.quorum.read(at);
+    const { ofVoters, spaceError } = await exchange.catchUp.quorum.read(at);
     const latest = await store.latest(address);
     const missing = ifVersion - (latest?.seq ?? 0);
     // The client may have read a chosen version on the only host that has stored it so far.
     if (ofVoters && missing === 1) await exchange.proposer.awaitChosen(at, ifVersion);
     if (ofVoters || missing < 0 || (missing === 0 && !isOrdered)) return;
-    if (quotaError !== undefined) throw quotaError;
+    if (spaceError !== undefined) throw spaceError;
     throw new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: `too few voters responded to confirm that version ${ifVersion} is the latest`,
       hint: 'start more voters, or write through another host',

@@ -158,3 +158,10 @@ it('needs no space on other hosts for large content that stays local', async () 
     backends.set('dht', { backend: 'hybrid', percent: 100 });
   }
 });
+
+it('does not report a read as an outage if the others have no space for its version', async () => {
+  await setCapacity(TINY, world.honest, world.mallory);
+  for (let i = 0; i < 150; i++) await put('log', randomBytes(8), { require: 'local' });
+  const read = world.target.node.records.reads.open(addressOf('log'));
+  await expect(read).rejects.toMatchObject({ code: 'TOO_LARGE', details: { version: 150 } });
+});

@@ -61,7 +61,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       {
         file: 'src/ucxl/versions/writer.ts',
         snippet: 'await exchange.catchUp.quorum.readMembers(at)',
-        replacement: '{ ofMembers: true, quotaError: undefined }',
+        replacement: '{ ofMembers: true, spaceError: undefined }',
       },
     ],
     expects: ['A12'],

@@ -106,7 +106,9 @@ describe('a host with little free space', () => {
     expect(small.ballots.all).toMatchObject([{ hasProposal: false }]);
     const { version } = await lan.runUntilSettled(putText(a, 'two', { at: OTHER }));
     const read = small.exchange.catchUp.forRead(version.at);
-    await expect(lan.runUntilSettled(read)).rejects.toMatchObject(noQuorum);
+    const full = { code: 'DISK_FAILED' };
+    await expect(lan.runUntilSettled(read)).rejects.toMatchObject(full);
+    await expect(lan.runUntilSettled(small.exchange.listing.read())).rejects.toMatchObject(full);
   });
 
   it('refuses its own writes without any space, but not a purge', async () => {

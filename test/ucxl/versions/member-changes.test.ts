@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { majority } from '../../../src/roster/entry.ts';
+import { selfAgent } from '../../../src/ucxl/agents.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { MAX_BALLOTS } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
@@ -353,6 +354,24 @@ describe('hosts that are gone', () => {
     await lan.sync(restored);
     lan.down.add(idOf(b));
     expect(await lan.read(a)).toBe(1);
+  });
+
+  it('a restored host does not fork an address that only it may write', async () => {
+    const lan = new ChangingLan();
+    const [a, b, c] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost, TestHost];
+    const own = { ...QUORUM, at: PAGE.replace('shared', selfAgent(idOf(c))) };
+    lan.down.add(idOf(a));
+    for (const text of ['one', 'two']) await lan.write(c, text, own);
+    const kv = memoryKeyValue();
+    await kv.sub('node').batch([MARK_UNSYNCED]);
+    const restored = await lan.restart(c, kv);
+    lan.clock.advance(10_000);
+    lan.down.clear();
+    lan.down.add(idOf(b));
+    expect(await lan.write(restored, 'three', own)).toBe('NO_QUORUM');
+    expect(restored.store.end).toBe(0);
+    lan.down.clear();
+    expect(await lan.write(restored, 'three', own)).toBe(3);
   });
 });
 

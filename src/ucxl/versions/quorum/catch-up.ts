@@ -24,6 +24,7 @@
  */
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
+import type { PeerSpace } from '../../../dht/peer-space.ts';
 import { majority } from '../../../roster/entry.ts';
 import { currentOf } from '../../../roster/quorums.ts';
 import { isShared } from '../../agents.ts';
@@ -42,6 +43,8 @@ export interface CatchUpDeps
   extends Omit<PullReplicatorDeps, 'fetcher'>,
     Omit<QuorumWriteDeps, 'direct'> {
   readonly isLearner: () => boolean;
+  /** Without it, members that refuse a write-back count as offline. */
+  readonly peerSpace?: Pick<PeerSpace, 'recheck'> | undefined;
   readonly contents: Pick<ContentStore, 'get'>;
   readonly antiEntropy: Pick<VersionAntiEntropy, 'syncedCount' | 'hasSynced' | 'untried'>;
 }
@@ -154,13 +157,14 @@ export class CatchUp {
 
   /**
    * Fetches every version of an address that a majority has acknowledged.
-   * @throws NO_QUORUM if too few hosts respond; TOO_LARGE if this host has no space for one.
+   * @throws NO_QUORUM if too few hosts respond; TOO_LARGE or DISK_FAILED if this host has no space
+   * for one.
    */
   async forRead(at: string, scope?: ReadScope): Promise<ReadResult> {
     if (this.#deps.isEnabled() || this.#members.length < 2) {
       const result = await this.quorum.read(at, scope);
       if (result.ofMembers && (result.ofVoters || !isShared(parseSeries(at)))) return result;
-      if (result.quotaError !== undefined) throw result.quotaError;
+      if (result.spaceError !== undefined) throw result.spaceError;
     }
     throw new BzzzError('NO_QUORUM', 'too few hosts responded');
   }
@@ -169,11 +173,18 @@ export class CatchUp {
    * The write-back phase of ABD: ensures that a quorum has this host's latest version, so that no
    * later read misses it. Call it after reading from the store, which may have changed since
    * `forRead`. It sends nothing if a quorum listed that version.
-   * @throws NO_QUORUM; DISK_FAILED.
+   * @throws the errors of `failWriteBack`; DISK_FAILED.
    */
   async writeBack(at: string, read: ReadResult): Promise<void> {
-    if (!(await this.#writeBack(at, read)))
-      throw new BzzzError('NO_QUORUM', 'too few hosts stored the version');
+    if (!(await this.#writeBack(at, read))) await this.failWriteBack(at);
+  }
+
+  /** @throws TOO_LARGE if too many members have no space for the version, or else NO_QUORUM. */
+  async failWriteBack(at: string): Promise<never> {
+    const { store, peerSpace } = this.#deps;
+    const latest = await store.latest(parseSeries(at));
+    if (latest !== undefined) await peerSpace?.recheck({ records: 1 }, { version: latest.seq });
+    throw new BzzzError('NO_QUORUM', 'too few hosts stored the version');
   }
 
   /**
@@ -363,7 +374,7 @@ export class CatchUp {
   /**
    * Fetches versions and their ancestors from one peer. Gives up without an error after `ms`.
    * @param received is called for each version with a valid signature, even if it is not stored.
-   * @returns the error of a quota that refused a version.
+   * @returns the error of a quota or a full disk that refused a version.
    */
   async backfillFrom(
     peer: PeerId,
@@ -381,7 +392,7 @@ export class CatchUp {
       );
       return arrivals
         .flatMap(({ admission }) => (admission.state === 'refused' ? [admission.reason] : []))
-        .find(({ code }) => code === 'TOO_LARGE');
+        .find(({ code }) => code === 'TOO_LARGE' || code === 'DISK_FAILED');
     } catch (thrown) {
       // Regular replication delivers the versions later.
       log.debug({ peer, error: errorText(thrown) }, 'failed to fetch the versions of an address');

@@ -36,11 +36,11 @@ export interface QuorumListingDeps
   extends Omit<QuorumWriteDeps, 'direct'>,
     Pick<SyncDeps, 'direct' | 'log' | 'isEnabled'> {
   readonly store: VersionStore;
-  readonly catchUp: Pick<CatchUp, 'quorum' | 'backfillFrom' | 'settle'>;
+  readonly catchUp: Pick<CatchUp, 'quorum' | 'backfillFrom' | 'settle' | 'failWriteBack'>;
   readonly antiEntropy: Pick<VersionAntiEntropy, 'quotaErrorFor' | 'hasSkipped'>;
 }
 
-/** Waits until a quorum has these latest versions. @throws NO_QUORUM; DISK_FAILED. */
+/** Waits until a quorum has these latest versions. @throws the errors of `CatchUp.writeBack`. */
 export type WriteBack = (latest: readonly Pick<Version, 'at' | 'id'>[]) => Promise<void>;
 
 const TIMEOUT_MS = LIMITS.directRequestMs;
@@ -57,17 +57,18 @@ export class QuorumListing {
 
   /**
    * Fetches every version that a majority has acknowledged.
-   * @throws NO_QUORUM; TOO_LARGE if this host has no space for some of them.
+   * @throws NO_QUORUM; TOO_LARGE or DISK_FAILED if this host has no space for some of them.
    */
   async read(): Promise<WriteBack> {
     const { store, catchUp, antiEntropy, direct, roster, isEnabled } = this.#deps;
     if (!isEnabled() && currentOf(roster()).members.length > 1) throw noQuorum();
+    const spaceErrors: BzzzError[] = [];
     const { ofMembers, ofVoters, respondersWith } = await catchUp.quorum.gather((peer) =>
-      this.#fetch(peer),
+      this.#fetch(peer, spaceErrors),
     );
     if (!ofMembers || !ofVoters) {
       const errors = direct.connected().map((peer) => antiEntropy.quotaErrorFor(peer));
-      throw errors.find((error) => error !== undefined) ?? noQuorum();
+      throw spaceErrors[0] ?? errors.find((error) => error !== undefined) ?? noQuorum();
     }
     return async (latest) => {
       await store.committed();
@@ -78,19 +79,19 @@ export class QuorumListing {
       });
       const versions = unconfirmed.flatMap(([, inRange]) => inRange);
       await forEachConcurrently(versions, WRITE_BACK_WORKERS, async ({ at }) => {
-        if (!(await catchUp.settle(at))) throw noQuorum();
+        if (!(await catchUp.settle(at))) await catchUp.failWriteBack(at);
       });
     };
   }
 
   /** @returns the peer's range digests, if all of its versions are now stored here. */
-  async #fetch(peer: PeerId): Promise<ListResponse | undefined> {
+  async #fetch(peer: PeerId, spaceErrors: BzzzError[]): Promise<ListResponse | undefined> {
     const { store, direct, antiEntropy, log } = this.#deps;
     try {
       const body = encodeListRequest({ bytes: [], after: null });
       const response = decodeListResponse(await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS));
       if (differingRanges(response.sums, store.digests).length === 0) return response;
-      const hasFollowed = await this.#follow(peer);
+      const hasFollowed = await this.#follow(peer, spaceErrors);
       // Check this last, because a sync can move the cursor at any time.
       return hasFollowed && !(await antiEntropy.hasSkipped(peer)) ? response : undefined;
     } catch (thrown) {
@@ -100,7 +101,7 @@ export class QuorumListing {
   }
 
   /** Reads a peer's feed up to its present end. @returns false if a version is still missing. */
-  async #follow(peer: PeerId): Promise<boolean> {
+  async #follow(peer: PeerId, spaceErrors: BzzzError[]): Promise<boolean> {
     const { store, direct, catchUp, clock } = this.#deps;
     const endMs = clock.now() + TIMEOUT_MS;
     const [stored, own] = [await store.cursorFor(peer), this.#cursors.get(peer)];
@@ -112,7 +113,9 @@ export class QuorumListing {
       const page = decodeFeedPage(await direct.request(peer, TOPICS.feed, body, TIMEOUT_MS));
       const unknown: VersionId[] = [];
       for (const id of page.ids) if (!(await store.has(id))) unknown.push(id);
-      if (unknown.length > 0) await catchUp.backfillFrom(peer, unknown, endMs - clock.now());
+      const refusal =
+        unknown.length > 0 && (await catchUp.backfillFrom(peer, unknown, endMs - clock.now()));
+      if (refusal) spaceErrors.push(refusal);
       if (!(await hasAll(store, unknown))) return false;
       // A page is empty at the end of the feed, or if both hosts have the same versions.
       cursor = {

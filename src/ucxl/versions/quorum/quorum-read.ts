@@ -59,7 +59,7 @@ export interface ReadResult extends Majorities {
   /** Returns the peers that listed a version among their heads. */
   holdersOf(id: VersionId): Responders;
   /** Set if a peer did not count because this host has no space for its versions. */
-  readonly quotaError?: BzzzError | undefined;
+  readonly spaceError?: BzzzError | undefined;
 }
 
 /** The hosts that have responded, with what they sent. */
@@ -112,11 +112,11 @@ export class QuorumReader {
   }
 
   async #read(at: string, scope: ReadScope, votersWaitMs: number): Promise<ReadResult> {
-    const quotaErrors: BzzzError[] = [];
-    const fetch = (peer: PeerId) => this.#fetch(peer, at, scope, quotaErrors);
+    const spaceErrors: BzzzError[] = [];
+    const fetch = (peer: PeerId) => this.#fetch(peer, at, scope, spaceErrors);
     const { respondersWith, ...reached } = await this.gather(fetch, votersWaitMs);
     const holdersOf = (id: VersionId) => respondersWith(({ ids }) => ids.includes(id));
-    return { ...reached, holdersOf, quotaError: quotaErrors[0] };
+    return { ...reached, holdersOf, spaceError: spaceErrors[0] };
   }
 
   /**
@@ -195,7 +195,7 @@ export class QuorumReader {
     peer: PeerId,
     at: string,
     scope: ReadScope,
-    quotaErrors: BzzzError[],
+    spaceErrors: BzzzError[],
   ): Promise<ListResponse | undefined> {
     const { direct, backfill, log } = this.#deps;
     try {
@@ -204,8 +204,8 @@ export class QuorumReader {
       const response = decodeListResponse(await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS));
       const ids = response.ids.slice(0, MAX_HEADS + (copies ? MAX_COPIES : 0));
       if (await hasAll(this.#deps.store, ids)) return { ...response, ids };
-      const quotaError = await backfill(peer, ids, TIMEOUT_MS);
-      if (quotaError !== undefined) quotaErrors.push(quotaError);
+      const spaceError = await backfill(peer, ids, TIMEOUT_MS);
+      if (spaceError !== undefined) spaceErrors.push(spaceError);
       return (await hasAll(this.#deps.store, ids)) ? { ...response, ids } : undefined;
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to query host for its versions');
