@@ -6,7 +6,7 @@
 import { canonicalJson } from '../base/canonical-json.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { HostClient } from './host-client.ts';
-import { checkOwnedName, pinName, readKey, viewOfKey } from './known-names.ts';
+import { checkPinnedName, isOriginRefused, pinName, readKey, viewOfKey } from './known-names.ts';
 import { quorumRead } from './quorum-read.ts';
 import type { RouteInput, Routes } from './types.ts';
 
@@ -114,14 +114,15 @@ export async function confirmedKey(client: HostClient, input: Lookup): Promise<K
   const { name } = input.path;
   if ((await client.witnesses()) === undefined) {
     const key = await viewOfKey(client, input);
-    if (key.owner === undefined) checkOwnedName(client.login, name, key.keyId);
+    if (key.owner === undefined) checkPinnedName(client.login, name, key.keyId);
     else await pinName(client, name, key, { isConfirmed: false });
     return key;
   }
   const read = (host: HostClient) => readKey(host, input);
   const subject = `key ${name}`;
   let isConfirmed = true;
-  const key = await quorumRead(client, read, stateOf, (only) => {
+  const factOf = (one: Key) => [stateOf(one), isOriginRefused(client.login, name, one)];
+  const key = await quorumRead(client, read, factOf, (only) => {
     isConfirmed = false;
     return stateOf(only) === client.login?.recall(subject);
   });

@@ -1,12 +1,13 @@
 /**
  * Checks that no single host can have forged an owned key (mpc/key-origin.ts), before a login returns
  * or uses it. The hosts of the link are trusted. If the link is hardened, two witnesses can vouch for others.
+ * An ordinary key does not name its first holders, so the witnesses report its origin.
  * @module
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { escapeText } from '../base/escape.ts';
 import { UNVERIFIED_REMEDY, unverifiedHolders } from '../mpc/key-origin.ts';
-import type { HostClient } from './host-client.ts';
+import type { HostClient, LoginState } from './host-client.ts';
 import { withoutObservers } from './known-hosts.ts';
 import { quorumRead, tooFewWitnesses } from './quorum-read.ts';
 import type { Key } from './types.ts';
@@ -33,6 +34,22 @@ export interface OriginOptions {
 }
 
 export const ANY_ORIGIN: readonly Origin[] = ['unconfirmed', 'disputed', 'unverified'];
+
+export const isReportedUnverified = (login: LoginState | undefined, key: KeyFacts): boolean =>
+  login?.link.hardened === true && key.owner === undefined && key.unverifiedHolders !== undefined;
+
+/** @throws CONFLICT if the hosts report that an ordinary key may be forged. */
+export function checkReportedOrigin(login: LoginState, key: KeyFacts): void {
+  if (!isReportedUnverified(login, key)) return;
+  const { name, keyId, unverifiedHolders = [] } = key;
+  throw new BzzzError('CONFLICT', `key ${name} was created by hosts that are not in your link`, {
+    why: escapeText(
+      `one compromised host could have admitted ${unverifiedHolders.join(', ')} to forge key ${keyId} before the cluster was hardened`,
+    ),
+    hint: UNVERIFIED_REMEDY,
+    details: { keyId, unverifiedHolders },
+  });
+}
 
 async function askWitnesses(
   client: HostClient,

@@ -1,7 +1,7 @@
 /**
  * Key pinning with trust on first use, as in SSH's `known_hosts`. A login remembers the key ID that
- * two hosts have confirmed for a name. A change only causes a warning, because the name of a retired
- * key can be reused. For an owned key it is an error, because a program reads no warnings.
+ * two hosts have confirmed for a name. Another key with that name is refused until the user accepts
+ * it with `bzzz key pin`, or creates it.
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
@@ -13,6 +13,8 @@ import { hostClock } from './host-clock.ts';
 import {
   ANY_ORIGIN,
   checkOrigin,
+  checkReportedOrigin,
+  isReportedUnverified,
   type KeyFacts,
   type Origin,
   type OriginOptions,
@@ -23,7 +25,6 @@ import type { Key, RouteInput } from './types.ts';
 export interface PinnedKey extends Pick<Key, 'keyId' | 'name' | 'suite' | 'publicKey' | 'purpose'> {
   /** Names the key in requests. It is the ID, unless only one host has ever reported that. */
   readonly reference: string;
-  readonly isOwned: boolean;
   readonly isConfirmed: boolean;
   /** False if the check of an owned key's origin has ended with a warning. */
   readonly isVerified: boolean;
@@ -98,9 +99,9 @@ export function verifiedKeyId(login: LoginState, name: string): string | undefin
 export function recalledKey(login: LoginState, keyId: string): PinnedKey | undefined {
   const fact = login.recall(`id ${keyId}`);
   if (typeof fact !== 'string' || !fact.endsWith(VERIFIED)) return undefined;
-  const [name, , suite, publicKey, purpose, owner] = JSON.parse(fact.slice(0, -VERIFIED.length));
+  const [name, , suite, publicKey, purpose] = JSON.parse(fact.slice(0, -VERIFIED.length));
   return {
-    ...{ keyId, name, suite, publicKey, purpose, reference: keyId, isOwned: Boolean(owner) },
+    ...{ keyId, name, suite, publicKey, purpose, reference: keyId },
     ...{ isConfirmed: true, isVerified: true, at: hostClock.now() },
   };
 }
@@ -160,21 +161,17 @@ const changedNameText = (name: string, before: string, keyId: string): string =>
     `the name ${name} now refers to key ${keyId}, but two hosts earlier confirmed key ${before}; unless an administrator has replaced the key, a host may be compromised, so use the earlier ID instead of the name`,
   );
 
-/** Whether an error is that of {@link checkOwnedName}. */
+/** Whether an error is that of {@link checkPinnedName}. */
 export const isNameChanged = (thrown: unknown): boolean =>
   toBzzzError(thrown).details.pinnedKeyId !== undefined;
 
-/**
- * @returns whether the name is pinned to an owned key.
- * @throws CONFLICT if that key has another ID.
- */
-export function checkOwnedName(
-  login: LoginState | undefined,
-  name: string,
-  keyId: string,
-): boolean {
-  const pinnedKeyId = ownedKeyId(login, name);
-  if (pinnedKeyId === undefined || pinnedKeyId === keyId) return pinnedKeyId !== undefined;
+/** @throws CONFLICT if the name is pinned to another key. */
+export const checkPinnedName = (login: LoginState | undefined, name: string, keyId: string): void =>
+  checkSameKey(name, keyId, knownKeyId(login, name));
+
+/** @throws CONFLICT if the name had another key. */
+export function checkSameKey(name: string, keyId: string, pinnedKeyId = keyId): void {
+  if (pinnedKeyId === keyId) return;
   throw new BzzzError('CONFLICT', `the name ${name} now refers to another key`, {
     why: escapeText(
       `two hosts earlier confirmed key ${pinnedKeyId}, and the response has ${keyId}`,
@@ -185,6 +182,14 @@ export function checkOwnedName(
     details: { keyId, pinnedKeyId },
   });
 }
+
+/** Whether {@link pinName} refuses an ordinary key for its origin. Two witnesses must agree on it. */
+export const isOriginRefused = (
+  login: LoginState | undefined,
+  name: string,
+  key: KeyFacts,
+): boolean =>
+  isReportedUnverified(login, key) && ![name, knownKeyId(login, name)].includes(key.keyId);
 
 const rememberName = (login: LoginState, name: string, { keyId, owner }: KeyFacts): Promise<void> =>
   login.remember(`name ${name}`, owner === undefined ? keyId : keyId + OWNED);
@@ -198,32 +203,33 @@ export async function acceptKey(login: LoginState, key: KeyFacts): Promise<void>
 export interface PinOptions extends Partial<Pick<OriginOptions, 'isConfirmed' | 'creation'>> {
   /** Whether the key is only needed to sign or decrypt. */
   readonly isUse?: boolean | undefined;
+  /** Whether the user has just created this ordinary key, so that it replaces another one's pin. */
+  readonly isNew?: boolean;
 }
 
 /**
  * Every single key that a login reads passes through here. Checks its origin, compares it with the key
- * that its name had before, and pins it if it is confirmed. Warns if the name had another key.
+ * that its name had before, and pins it if it is confirmed.
  * @param name the name or ID by which the key was found. An ID pins no name.
- * @throws CONFLICT if the earlier key was an owned key; NO_QUORUM if one host contradicts what two have
+ * @throws CONFLICT if the name had another key; NO_QUORUM if one host contradicts what two have
  * confirmed; the errors of {@link checkOrigin}.
  */
 export async function pinName(
   client: HostClient,
   name: string,
   key: KeyFacts,
-  { isConfirmed = true, creation, isUse = false }: PinOptions = {},
+  { isConfirmed = true, creation, isUse = false, isNew = false }: PinOptions = {},
 ): Promise<PinnedKey> {
   const { login } = client;
   const { keyId, suite, publicKey, purpose } = key;
   const pinOf = (isVerified: boolean): PinnedKey => ({
     ...{ keyId, name: key.name, suite, publicKey, purpose, isConfirmed, isVerified },
     reference: keyId,
-    isOwned: key.owner !== undefined,
     at: hostClock.now(),
   });
   if (login === undefined) return pinOf(true);
   const isId = name === keyId;
-  if (!isId) checkOwnedName(login, name, keyId);
+  if (!isId) checkSameKey(name, keyId, (isNew ? ownedKeyId : knownKeyId)(login, name));
   const hasWitnesses = (await client.witnesses()) !== undefined;
   if (hasWitnesses && !isConfirmed && isContradicted(login, name, key)) {
     throw new BzzzError(
@@ -236,6 +242,7 @@ export async function pinName(
     );
   }
   const before = isId ? keyId : knownKeyId(login, name);
+  if (before !== keyId) checkReportedOrigin(login, key);
   // Signing must survive an outage, and an upgrade of a program that has already pinned its key.
   let tolerated: readonly Origin[] = isUse ? ['unconfirmed'] : [];
   if (isId || (isUse && before === keyId)) tolerated = ANY_ORIGIN;
@@ -243,7 +250,6 @@ export async function pinName(
     ? 'verified'
     : await checkOrigin(client, key, { isConfirmed, creation, tolerated });
   const isVerified = origin === 'verified';
-  if (before !== undefined && before !== keyId) client.warn(changedNameText(name, before, keyId));
   const pinned = pinOf(isVerified);
   // A new pin would turn a later refusal into a warning.
   if (!isConfirmed || (!isVerified && before !== keyId && login.link.hardened)) return pinned;
@@ -283,13 +289,15 @@ export async function checkListedOrigins(
   return doubtful;
 }
 
-/** For each login, the key ID that each name had when this process last listed it. */
-const listedBy = new WeakMap<LoginState, Map<string, string>>();
+type Listed = { readonly keyId: string; readonly isShadowed: boolean };
+
+/** For each login, the key that each name had when this process last listed it. */
+const listedBy = new WeakMap<LoginState, Map<string, Listed>>();
 
 /**
- * Like {@link pinName}, for a list whose names two hosts have confirmed. It warns once per process,
- * and never replaces a remembered key: the warning of a background program may go unread, so the next
- * command that uses the name must warn too.
+ * Like {@link pinName}, for a list whose names two hosts have confirmed. It never replaces a pin, and
+ * warns once per process about a name that has another key.
+ * @returns the IDs of the keys whose names are pinned to other keys.
  * @param maxRemembered how many of the first keys to remember if their names are new. The caller
  * has checked their origin.
  */
@@ -297,20 +305,27 @@ export async function checkListedNames(
   client: Pick<HostClient, 'login' | 'warn'>,
   keys: readonly KeyFacts[],
   maxRemembered = 0,
-): Promise<void> {
+): Promise<ReadonlySet<string>> {
   const { login } = client;
-  if (login === undefined) return;
-  const listed = listedBy.get(login) ?? new Map<string, string>();
+  const shadowed = new Set<string>();
+  if (login === undefined) return shadowed;
+  const listed = listedBy.get(login) ?? new Map<string, Listed>();
   listedBy.set(login, listed);
   let facts: Pick<LoginState, 'recall'> | undefined;
   for (const [i, key] of keys.entries()) {
     const { name, keyId } = key;
-    if (name === keyId || listed.get(name) === keyId) continue;
+    const last = listed.get(name);
+    if (name === keyId || (last?.keyId === keyId && !last.isShadowed)) continue;
     facts ??= login.indexFacts();
-    const before = knownKeyId(facts, name) ?? listed.get(name);
-    listed.set(name, keyId);
+    const pinned = knownKeyId(facts, name);
+    const isShadowed = pinned !== undefined && pinned !== keyId;
+    listed.set(name, { keyId, isShadowed });
+    if (isShadowed) shadowed.add(keyId);
+    const before = pinned ?? last?.keyId;
     if (before === undefined) {
       if (i < maxRemembered) await rememberName(login, name, key);
-    } else if (before !== keyId) client.warn(changedNameText(name, before, keyId));
+    } else if (before !== keyId && last?.keyId !== keyId)
+      client.warn(changedNameText(name, before, keyId));
   }
+  return shadowed;
 }

@@ -13,6 +13,7 @@ import {
   cacheOf,
   hasPublicKey,
   isKeyId,
+  isOriginRefused,
   knownKeyId,
   type PinnedKey,
   type PinOptions,
@@ -23,8 +24,6 @@ import {
 import { bestEffortRead, mayTrustOne, quorumRead, tooFewWitnesses } from './quorum-read.ts';
 import { isUnavailable } from './retry-policy.ts';
 
-/** An administrator may give the name of an ordinary key to another key. */
-const MAX_AGE_MS = 600_000;
 /** One host's claim must not outlast the outage of the others for long. */
 const UNCONFIRMED_AGE_MS = 30_000;
 
@@ -40,17 +39,15 @@ export interface LookupOptions extends Pick<PinOptions, 'isUse'> {
 
 const lookups = new WeakMap<LoginState, SingleFlight<string, PinnedKey>>();
 
-/** Returns a key that needs no new lookup. An ID and the name of an owned key never expire. */
+/** Returns a key that needs no new lookup. A confirmed key never expires. */
 export function cachedKey(
   login: LoginState,
   name: string,
   { mayFallBack }: LookupOptions = {},
 ): PinnedKey | undefined {
   const key = cacheOf(login).get(name);
-  if (key === undefined) return undefined;
-  const ageMs = hostClock.now() - key.at;
-  if (!key.isConfirmed) return mayFallBack && ageMs < UNCONFIRMED_AGE_MS ? key : undefined;
-  return key.isOwned || name === key.keyId || ageMs < MAX_AGE_MS ? key : undefined;
+  if (key === undefined || key.isConfirmed) return key;
+  return mayFallBack && hostClock.now() - key.at < UNCONFIRMED_AGE_MS ? key : undefined;
 }
 
 /**
@@ -114,19 +111,19 @@ async function lookUp(
   }
 }
 
-const factOf = (key: Key): unknown => [identityOf(key), key.purpose];
-
 async function readView(
   client: HostClient,
   name: string,
   { mayFallBack, isUse, timeoutMs }: LookupOptions,
 ): Promise<{ readonly view: Key; readonly isConfirmed: boolean }> {
   const read = (host: HostClient) => readKey(host, { path: { name }, timeoutMs });
+  const { login } = client;
+  const factOf = (key: Key) => [identityOf(key), key.purpose, isOriginRefused(login, name, key)];
   if (!mayFallBack) {
     let isConfirmed = true;
     const view = await quorumRead(client, read, factOf, (only) => {
       // Signing survives an outage of the witnesses that have confirmed the same key before.
-      isConfirmed = isUse === true && wasConfirmed(client.login, name, only);
+      isConfirmed = isUse === true && wasConfirmed(login, name, only);
       return isConfirmed;
     });
     return { view, isConfirmed };
@@ -140,7 +137,6 @@ async function readView(
       return { responses: [view] as const, isConfirmed: false };
     },
   );
-  const { login } = client;
   // A single host could report a key of its own, and then sign with it.
   if (!isConfirmed && isUse && login && !mayTrustOne(login) && !hasPublicKey(login, name))
     return readView(client, name, { isUse });

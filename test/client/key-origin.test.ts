@@ -95,6 +95,24 @@ it('refuses a key from before the hardening, although one host vouches for it', 
   await expect(client.key('k')).rejects.toMatchObject(REFUSED);
 });
 
+it('refuses an ordinary key from before the hardening, until it is pinned', async () => {
+  const { client, library, hosts, report } = await setUp(true);
+  const forged = { owner: undefined, unverifiedHolders: [FORMER] };
+  report(forged);
+  report({ owner: undefined }, [hosts[0]]);
+  for (const host of hosts.slice(1)) host.delay = () => new Promise((done) => setTimeout(done, 20));
+  for (const use of [
+    () => client.key('k'),
+    () => client.exportKey('k', 'pem'),
+    () => client.sign('k', 'withdraw'),
+  ])
+    await expect(use()).rejects.toMatchObject(REFUSED);
+  await expect(client.sign(KEY.keyId, 'withdraw')).rejects.toMatchObject(USED);
+  // A key that was in use before the hardening keeps signing.
+  await library(false).key('k');
+  await expect(library().sign('k', 'withdraw')).rejects.toMatchObject(USED);
+});
+
 it('marks such a key in every list, even if the serving host does not', async () => {
   const { client, hosts, report } = await setUp(true);
   report({}, [hosts[0]]);

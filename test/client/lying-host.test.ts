@@ -500,32 +500,34 @@ it('encrypts during an outage only to a key that two hosts have confirmed before
 });
 
 describe('a name that gets another key', () => {
+  const REFUSED = 'now refers to another key';
   const CHANGED = expect.stringMatching(`name k now refers to key ${OTHER}.*${KEY.keyId}`);
   const reads = Object.entries(CASES).filter(([route]) => /^GET|verify|encrypt/.test(route));
 
-  it.each(reads)('causes one warning in %s', async (route, one) => {
+  it.each(reads)('is refused in %s', async (route, one) => {
     const { hosts, key, library } = await setUp();
-    const warnings: string[] = [];
-    const client = library({ onWarning: (text) => warnings.push(text) });
+    const client = library();
+    const call = () =>
+      client.call(route as never, { path: { name: 'k', key: 'k' }, body: one.body } as never);
     for (const host of hosts) host.serve = () => key;
     await client.call('GET /v1/keys/{name}', { path: { name: 'k' } });
-    for (const keyId of [key.keyId, OTHER, OTHER]) {
-      serve(hosts, { ...key, keyId }, route, one, {});
-      await client.call(route as never, { path: { name: 'k', key: 'k' }, body: one.body } as never);
-      expect(warnings).toEqual(keyId === OTHER ? [CHANGED] : []);
-    }
+    serve(hosts, key, route, one, {});
+    await call();
+    serve(hosts, { ...key, keyId: OTHER }, route, one, {});
+    if (route === 'GET /v1/keys') expect(await call()).toMatchObject([{ shadowed: true }]);
+    else await expect(call()).rejects.toThrow(REFUSED);
   });
 
-  it('causes a warning on the command line, also with the state of release 0.5', async () => {
+  it('is refused on the command line, also with the state of release 0.5', async () => {
     const { hosts, key, home, env } = await setUp();
     const state = JSON.stringify([['k', key.keyId, key.suite], false, false]);
     await loginFromTokens([env.BZZZ_TOKEN], env, {})!.remember('key k', state);
     for (const host of hosts) host.serve = () => ({ ...key, keyId: OTHER });
     const ran = await inProcess(['key', 'show', 'k', '--json'], { home, env });
-    expect(ran).toMatchObject({ code: 0, stderr: CHANGED });
+    expect(JSON.parse(ran.stdout).error).toMatchObject({ code: 'CONFLICT' });
   });
 
-  it('costs a list no read for an unknown name, and still warns the next command', async () => {
+  it('costs a list no read for an unknown name, and still fails the next command', async () => {
     const { hosts, key, library } = await setUp();
     const warnings: string[] = [];
     const client = library({ onWarning: (text) => warnings.push(text) });
@@ -541,12 +543,12 @@ describe('a name that gets another key', () => {
     onTestFinished(() => recall.mockRestore());
     await client.call('GET /v1/keys');
     await client.call('GET /v1/keys');
-    expect(recall.mock.calls).toEqual([['name k']]);
-    await show();
-    expect(warnings).toEqual([CHANGED, CHANGED]);
+    expect(recall.mock.calls).toEqual([['name k'], ['name k']]);
+    await expect(show()).rejects.toThrow(REFUSED);
+    expect(warnings).toEqual([CHANGED]);
   });
 
-  it('causes a warning in the ssh-agent, and in the next command', async () => {
+  it('causes a warning in the ssh-agent, and fails the next command', async () => {
     const { hosts, key, options } = await setUp();
     const cluster = connectCluster(options);
     onTestFinished(() => cluster.close());
@@ -559,10 +561,8 @@ describe('a name that gets another key', () => {
       }).start();
     }
     expect(reports).toEqual([CHANGED]);
-    const warn = (text: string) => reports.push(text);
-    const next = { ...cluster.hostClient(new AbortController().signal), warn };
-    await pinName(next, 'k', { ...key, keyId: OTHER } as never);
-    expect(reports).toEqual([CHANGED, CHANGED]);
+    const next = cluster.hostClient(new AbortController().signal);
+    await expect(pinName(next, 'k', { ...key, keyId: OTHER } as never)).rejects.toThrow(REFUSED);
   });
 
   it('keeps its key in lists if only the serving host says otherwise', async () => {

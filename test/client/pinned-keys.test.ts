@@ -140,8 +140,8 @@ const SIGNATURES: Readonly<Record<string, (client: Library) => Promise<unknown>>
 };
 
 describe.each(Object.entries(SIGNATURES))('%s', (_, sign) => {
-  it('never uses the next key with the name of an owned key', async () => {
-    const { library, give, uses } = await setUp();
+  it.each([true, false])('never uses the next key with a name (owned: %s)', async (isOwned) => {
+    const { library, give, uses } = await setUp({ isOwned });
     const running = library();
     await expect(sign(running)).rejects.toMatchObject(USED);
     give(SECOND);
@@ -149,20 +149,10 @@ describe.each(Object.entries(SIGNATURES))('%s', (_, sign) => {
       await expect(sign(client)).rejects.toMatchObject(CHANGED);
     expect(uses).toEqual([{ path: '/v1/sign', key: FIRST, signed: FIRST }]);
   });
-
-  it('uses the next key with the name of an ordinary key, with a warning', async () => {
-    const { library, give, uses, warnings } = await setUp({ isOwned: false });
-    const client = library();
-    await expect(sign(client)).rejects.toMatchObject(USED);
-    give(SECOND);
-    await expect(sign(client)).rejects.toMatchObject(USED);
-    expect(uses.map(({ signed }) => signed)).toEqual([FIRST, SECOND]);
-    expect(warnings).toEqual([expect.stringContaining(`k now refers to key ${SECOND}`)]);
-  });
 });
 
-it('`key pin` accepts the next owned key, also for a program that is running', async () => {
-  const { library, give, uses, bzzz } = await setUp();
+it.each([true, false])('`key pin` also affects a running program (owned: %s)', async (isOwned) => {
+  const { library, give, uses, bzzz } = await setUp({ isOwned });
   const client = library();
   await client.key('k');
   give(SECOND);

@@ -172,8 +172,7 @@ it.each([true, false])('compares a result with the pinned key (owned: %s)', asyn
   expect(warnings).toEqual([]);
   await pin('9e'.repeat(32));
   if (isOwned) await expect(bzzz.result(address)).rejects.toThrow('now refers to another key');
-  else expect(await bzzz.result(address)).toEqual(truth);
-  expect(warnings).toEqual(isOwned ? [] : [expect.stringContaining('is pinned to key 9e9e')]);
+  else expect(await bzzz.result(address)).toEqual({ ...truth, key: truth.keyId });
 });
 
 it.each([

@@ -30,8 +30,10 @@ export async function listKeys(
   const hasName = ({ keyId }: Key): boolean => named.filter((ids) => ids.has(keyId)).length >= 2;
   const withNames = async (keys: readonly Key[]): Promise<Key[]> => {
     // A cluster can have thousands of keys, so a list adds none to the names that are remembered.
-    await checkListedNames(client, keys.filter(hasName));
-    return keys.map(({ shadowed: _, ...key }) => (hasName(key) ? key : { ...key, shadowed: true }));
+    const replaced = await checkListedNames(client, keys.filter(hasName));
+    return keys.map(({ shadowed: _, ...key }) =>
+      hasName(key) && !replaced.has(key.keyId) ? key : { ...key, shadowed: true },
+    );
   };
   // Further witnesses are awaited only while the first ones disagree about a name.
   const isDecided = (key: Key): boolean =>

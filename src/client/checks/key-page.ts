@@ -83,9 +83,9 @@ export async function confirmedPage(
     after: after?.toString() || undefined,
     limit: limit === undefined ? undefined : Number(limit),
   });
-  await checkListedNames(
+  const replaced = await checkListedNames(
     client,
     keys.filter(({ shadowed }) => !shadowed),
   );
-  return keys;
+  return keys.map((key) => (replaced.has(key.keyId) ? { ...key, shadowed: true } : key));
 }

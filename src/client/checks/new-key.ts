@@ -108,7 +108,7 @@ export async function confirmNewKey(
   const field = mismatchIn(key) ?? (isComplete(key) ? undefined : 'status');
   if (field !== undefined)
     throw falseResult(`${what} differs from the request in: ${field}`, `do not use this ${noun}`);
-  await pinName(client, name, key);
+  await pinName(client, name, key, { isNew: true });
   // One compromised voter can admit hosts of its own, and would then have a threshold of shares.
   const unknown = key.parties
     .map(({ peerId }) => peerId)

@@ -15,7 +15,7 @@ import { KEY_NAME_HEADER } from '../key-selection.ts';
 import {
   isKeyId,
   isNameChanged,
-  ownedKeyId,
+  knownKeyId,
   type PinnedKey,
   recalledKey,
   verifiedKeyId,
@@ -72,15 +72,15 @@ function withPermission(error: BzzzError, route: string, name: string): BzzzErro
   return new BzzzError(error.code, error.message, { why, hint, details: { scope } });
 }
 
-/** A host that the user has chosen resolves names itself, except those of pinned owned keys. */
+/** A host that the user has chosen resolves names itself, except those that are pinned. */
 const needsPin = async (client: HostClient, login: LoginState, name: string): Promise<boolean> =>
-  (await client.witnesses()) !== undefined || ownedKeyId(login, name) !== undefined;
+  (await client.witnesses()) !== undefined || knownKeyId(login, name) !== undefined;
 
 /**
  * Signatures and decryptions use a cached key, and look the name up again if that key is gone. Other
  * requests always look it up.
  * @param send gets no key if the request has none, or if it needed no lookup.
- * @throws CONFLICT if the name of an owned key refers to another key; the errors of the lookup.
+ * @throws CONFLICT if the name refers to another key; the errors of the lookup.
  */
 export async function withPinnedKey<Request extends KeyRequest, Result>(
   client: HostClient,

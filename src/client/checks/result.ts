@@ -9,12 +9,11 @@ import { decodeField } from '../../base/api-input.ts';
 import { toHex } from '../../base/bytes.ts';
 import { contentPin } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { escapeText } from '../../base/escape.ts';
 import { openResult } from '../../mpc/protocols/sign/machine/result.ts';
 import { examineSignature } from '../../mpc/protocols/sign/signed-request.ts';
 import { parseResultAddress, type ResultAddress } from '../../ucxl/result-address.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
-import { checkOwnedName, knownKeyId } from '../known-names.ts';
+import { checkSameKey, knownKeyId, ownedKeyId } from '../known-names.ts';
 import { cachedKey, lookUpKey } from '../pinned-key.ts';
 import { mayTrustOne, sharedRefusal, tooFewWitnesses } from '../quorum-read.ts';
 import { mostTelling } from '../retry-policy.ts';
@@ -44,7 +43,7 @@ async function examineRecord(
 
 /**
  * Returns a proven result. A program takes its `key` for the key that it uses under that name, so
- * the name must not be pinned to another key.
+ * a name that is pinned to another key is replaced by the ID.
  * @throws CONFLICT if it is pinned to another owned key; the errors of {@link provenResult}.
  */
 export async function verifiedResult(
@@ -52,13 +51,8 @@ export async function verifiedResult(
 ): Promise<Result> {
   const result = await provenResult(client, ...request);
   const { key, keyId } = result;
-  checkOwnedName(client.login, key, keyId);
-  const pinned = knownKeyId(client.login, key) ?? keyId;
-  if (pinned !== keyId)
-    client.warn(
-      escapeText(`the result is from key ${keyId}, but the name ${key} is pinned to key ${pinned}`),
-    );
-  return result;
+  checkSameKey(key, keyId, ownedKeyId(client.login, key));
+  return (knownKeyId(client.login, key) ?? keyId) === keyId ? result : { ...result, key: keyId };
 }
 
 /**

@@ -29,6 +29,7 @@ import {
   type ListHost,
   mainFailure,
 } from '../../../client/admin/hosts.ts';
+import { checkSameKey } from '../../../client/known-names.ts';
 import { checkGrants } from './grants.ts';
 
 /** `keys` may lack names that the users' permissions have. */
@@ -97,7 +98,7 @@ export async function resolveDraft(
     if (key !== undefined) {
       ids.set(name, key.keyId);
       keys.set(name, key);
-      if (id === undefined) warnings.push(...(await rebindingWarnings(deps, name, key.keyId)));
+      if (id === undefined) await checkRebinding(deps, name, key.keyId);
     }
     if (key?.name === name) continue;
     warnings.push(
@@ -136,18 +137,10 @@ export async function resolveDraft(
 }
 
 /** A list drops a name with its last permission, so the next permission may get another key. */
-async function rebindingWarnings(
-  deps: AdminDeps,
-  name: string,
-  keyId: KeyId,
-): Promise<readonly string[]> {
+async function checkRebinding(deps: AdminDeps, name: string, keyId: KeyId): Promise<void> {
   const lists = (await deps.history.read()).toSorted((a, b) => b.list.serial - a.list.serial);
   const [listed] = lists.flatMap(({ list }) => keyIdIn(list, name) ?? []);
-  const before = [listed, deps.knownKeyId?.(name)].find((id) => id !== undefined && id !== keyId);
-  if (before === undefined) return [];
-  return [
-    `this change gives the name ${name} to key ${keyId}, but it referred to key ${before} before; unless an administrator has replaced the key, a host may be compromised, so compare both with \`bzzz key show ID\``,
-  ];
+  checkSameKey(name, keyId, deps.knownKeyId?.(name) ?? listed);
 }
 
 const ownerlessWarnings = (user: User): readonly string[] =>
