@@ -3,6 +3,9 @@
  * JSON Lines format, so any tool can read it. The first line identifies the host and the row that
  * precedes the archive. The last line holds a checkpoint: the host's signature over the number and
  * hash of the final row. Verification needs neither a daemon nor a key.
+ *
+ * The rows that a full log has kept (kept-rows.ts) precede the chain. They have gaps, so the signature
+ * covers a separate hash of them.
  * @module
  */
 import { z } from 'zod';
@@ -11,7 +14,13 @@ import type { ClusterId, PeerId } from '../base/brands.ts';
 import { encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { ChainVerifier } from './chain.ts';
-import { archiveAfter, type Checkpoint, genesisHead, openCheckpoint } from './checkpoint.ts';
+import {
+  archiveAfter,
+  type Checkpoint,
+  genesisHead,
+  hashKept,
+  openCheckpoint,
+} from './checkpoint.ts';
 import { type AuditRow, type Head, head } from './row.ts';
 import type { AuditPart, AuditVerified } from './schemas.ts';
 
@@ -63,9 +72,20 @@ export async function verifyArchive(bytes: AsyncIterable<Uint8Array>): Promise<A
     'the file is not an audit archive',
   );
   const check = new ChainVerifier(begin, []);
+  const kept = { hash: '', rows: 0, first: 0, last: 0 };
   let last: string | undefined;
   for await (const line of lines) {
-    if (last !== undefined) addLine(check, last);
+    if (last !== undefined) {
+      const { seq = check.next, bytes } = rowOf(last);
+      // Each row is checked at its own position, so that a missing row does not shift later rows.
+      if (seq > begin.seq) check.row(seq, bytes);
+      else {
+        kept.hash = hashKept(kept.hash, bytes);
+        kept.rows++;
+        kept.first ||= seq;
+        kept.last = seq;
+      }
+    }
     last = line;
   }
   const { seal } = parse(
@@ -74,37 +94,54 @@ export async function verifyArchive(bytes: AsyncIterable<Uint8Array>): Promise<A
     'the archive is truncated: the final signature is missing',
   );
   const cluster = clusterId as ClusterId;
-  const signed = openTrailer(cluster, begin, new Uint8Array(Buffer.from(seal, 'base64')));
+  const signed = openTrailer(
+    cluster,
+    begin,
+    kept.hash,
+    new Uint8Array(Buffer.from(seal, 'base64')),
+  );
   const origin = genesisHead(cluster, peerId as PeerId);
-  if (signed?.signer !== peerId || (begin.seq === 0 && begin.hash !== origin.hash)) {
+  const isForeign = begin.seq === 0 && begin.hash !== origin.hash;
+  // The signature says nothing about a chain that continues after the signed row.
+  if (signed?.signer !== peerId || isForeign || check.next > signed.seq + 1) {
     throw new BzzzError('BAD_MESSAGE', 'the archive was modified after it was written', {
-      why: 'the archive header does not match the signature',
+      why: 'its header or its entries do not match the signature',
       hint: 'use another copy of the archive',
     });
   }
   const checked = check.end(signed);
-  return { valid: checked.faults.length === 0, peerId, ...checked, witnesses: [] };
+  return {
+    valid: checked.faults.length === 0,
+    peerId,
+    faults: checked.faults,
+    rows: kept.rows + checked.rows,
+    first: kept.first || checked.first,
+    last: checked.rows > 0 ? checked.last : kept.last,
+    witnesses: [],
+  };
 }
 
 /**
- * @returns undefined if the signature is invalid, or is for an archive with a different `begin`.
+ * @returns undefined if the signature is invalid, or is for an archive with another `begin` or `keptHash`.
  */
-function openTrailer(clusterId: ClusterId, begin: Head, seal: Uint8Array): Checkpoint | undefined {
+function openTrailer(
+  clusterId: ClusterId,
+  begin: Head,
+  keptHash: string,
+  seal: Uint8Array,
+): Checkpoint | undefined {
   try {
-    return openCheckpoint(clusterId, seal, { use: archiveAfter(begin) });
+    return openCheckpoint(clusterId, seal, { use: archiveAfter(begin, keptHash) });
   } catch {
     // The caller reports the error.
     return undefined;
   }
 }
 
-/**
- * Checks a row at the position in its `seq` field, so that a missing row does not shift later rows.
- */
-function addLine(check: ChainVerifier, line: string): void {
+function rowOf(line: string): { readonly seq: number | undefined; readonly bytes: Uint8Array } {
   const row = parseJson(line);
-  const seq = typeof row === 'object' && row !== null && 'seq' in row ? row.seq : undefined;
-  check.row(typeof seq === 'number' ? seq : check.next, encode(row ?? null));
+  const { seq } = Object(row);
+  return { seq: typeof seq === 'number' ? seq : undefined, bytes: encode(row ?? null) };
 }
 
 function parseJson(line: string): unknown {

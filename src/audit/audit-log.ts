@@ -309,13 +309,16 @@ export class AuditLog {
   /**
    * Deletes all rows up to and including `through`, after checking that row's hash. It becomes the
    * new floor.
+   * @param keptTo also deletes the kept rows up to this one.
    * @returns the number of rows deleted.
    */
-  moveFloor(through: Head): Promise<number> {
+  moveFloor(through: Head, keptTo = 0): Promise<number> {
     return this.#maintenance.run(async () => {
-      const deleted = await this.#moveFloor(through);
+      const isOnlyKept = keptTo > 0 && through.seq <= this.#floor;
+      const deleted = isOnlyKept ? 0 : await this.#moveFloor(through);
+      const kept = await this.kept.deleteThrough(keptTo);
       this.#dropped = 0;
-      return deleted;
+      return deleted + kept;
     });
   }
 

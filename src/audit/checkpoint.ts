@@ -15,7 +15,7 @@ import { taggedHashHex } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { openEnvelope } from '../base/envelope.ts';
 import type { Signer } from '../base/ports.ts';
-import { type Head, hash } from './row.ts';
+import { type Head, hash, hashOf } from './row.ts';
 
 /** A signed checkpoint is about 240 bytes long. */
 export const CHECKPOINT_BYTES = 512;
@@ -38,8 +38,16 @@ export interface Checkpoint extends Head {
  */
 type Use = 'seal' | 'floor' | `archive/${string}` | `kept/${number}`;
 
-/** The `Use` of the checkpoint that ends an archive. The argument is the row before the archive. */
-export const archiveAfter = ({ seq, hash }: Head): Use => `archive/${seq}/${hash}`;
+/**
+ * The `Use` of the checkpoint that ends an archive, given the row before the archive's chain.
+ * @param keptHash covers the archive's kept rows, if it has any.
+ */
+export const archiveAfter = ({ seq, hash }: Head, keptHash = ''): Use =>
+  `archive/${seq}/${hash}${keptHash && `/${keptHash}`}`;
+
+/** Extends the `keptHash` of an archive, which starts empty, by one row. */
+export const hashKept = (keptHash: string, row: Uint8Array): string =>
+  hashOf(encode([keptHash, row]));
 
 const domain = (clusterId: ClusterId, use: Use): string => `bzzz/${clusterId}/audit-${use}/1`;
 

@@ -10,9 +10,10 @@
 import { z } from 'zod';
 import type { ClusterId } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
+import { BzzzError } from '../base/errors.ts';
 import type { Clock, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
 import type { Fault } from './chain.ts';
-import { CHECKPOINT_BYTES, openCheckpoint, signCheckpoint } from './checkpoint.ts';
+import { CHECKPOINT_BYTES, hashKept, openCheckpoint, signCheckpoint } from './checkpoint.ts';
 import { entriesFrom, KEY_BYTES, keptKey, type StoredRow, segmentKey } from './layout.ts';
 import { decodeRow, type Head, hashOf } from './row.ts';
 
@@ -52,7 +53,7 @@ export function attempt<T>(read: () => T): T | undefined {
   }
 }
 
-/** Calls of `keep` must not overlap. */
+/** Calls of `keep` and `deleteThrough` must not overlap. */
 export class KeptRows {
   readonly #deps: KeptRowsDeps;
   /** Oldest first. */
@@ -131,14 +132,49 @@ export class KeptRows {
   /** @returns the number of rows deleted. */
   async #trim(maxBytes: number): Promise<number> {
     let excess = this.#segments.reduce((sum, { bytes }) => sum + bytes, -maxBytes);
+    let through = 0;
+    for (const { bytes, to } of this.#segments) {
+      if (excess <= 0) break;
+      excess -= bytes;
+      through = to;
+    }
+    return this.deleteThrough(through);
+  }
+
+  /**
+   * Selects the oldest segments for an archive: those whose rows all satisfy `isOld`.
+   * @returns the end of their range, and the hash of their rows, which is empty if there are none.
+   * @throws CONFLICT if one was modified, because the archive's signature would hide that.
+   */
+  async archivable(
+    floor: number,
+    isOld: (row: StoredRow) => boolean,
+  ): Promise<{ readonly to: number; readonly hash: string }> {
+    let [to, hash] = [0, ''];
+    for (const segment of this.#segments) {
+      const rows = await this.#rowsOf(segment);
+      if (segment.to > floor || !rows.every(isOld)) break;
+      if (!this.#matches(segment, rows, 0)) {
+        throw new BzzzError('CONFLICT', `cannot archive audit log entries up to ${segment.to}`, {
+          why: 'some of them were modified, or have just been dropped',
+          hint: 'run `bzzz audit verify`, then create the archive again',
+        });
+      }
+      to = segment.to;
+      for (const [, bytes] of rows) hash = hashKept(hash, bytes);
+    }
+    return { to, hash };
+  }
+
+  /** Deletes the segments that end at or before this row, and returns the number of their rows. */
+  async deleteThrough(through: number): Promise<number> {
     let deleted = 0;
     for (const segment of this.#segments) {
-      if (excess <= 0) break;
+      if (segment.to > through) break;
       const rows = await this.#rowsOf(segment);
       const keys = [segmentKey(segment.after), ...rows.map(([seq]) => keptKey(seq))];
       await this.#deps.kv.batch(keys.map((key) => ({ type: 'del', key })));
       this.#segments = this.#segments.slice(1);
-      excess -= segment.bytes;
       deleted += rows.length;
     }
     return deleted;
@@ -153,12 +189,18 @@ export class KeptRows {
     return rows;
   }
 
+  #matches({ after, to, seal }: Segment, rows: readonly StoredRow[], since: number): boolean {
+    const { clusterId, signer } = this.#deps;
+    const signed = attempt(() => openCheckpoint(clusterId, seal, { use: `kept/${after}` }));
+    const isGenuine = signed?.signer === signer.peerId && signed.seq === to;
+    return isGenuine && (signed.hash === hashOfAll(rows) || signed.timeMs < since);
+  }
+
   /**
    * Reports the segments that do not match their signatures, and the rows outside all segments.
    * @param since ignore the segments that were signed before this time.
    */
   async verify(floor: number, since: number): Promise<readonly Fault[]> {
-    const { clusterId, signer } = this.#deps;
     const faults: Fault[] = [];
     let end = 0;
     const checkGap = async (to: number): Promise<void> => {
@@ -166,13 +208,10 @@ export class KeptRows {
       if (stray !== undefined) faults.push({ line: stray[0], what: 'moved' });
     };
     for (const segment of this.#segments) {
-      const { after, to, seal } = segment;
+      const { after, to } = segment;
       await checkGap(after);
       end = to;
-      const signed = attempt(() => openCheckpoint(clusterId, seal, { use: `kept/${after}` }));
-      const hash = hashOfAll(await this.#rowsOf(segment));
-      const isGenuine = signed?.signer === signer.peerId && signed.seq === to;
-      const isValid = isGenuine && (signed.hash === hash || signed.timeMs < since);
+      const isValid = this.#matches(segment, await this.#rowsOf(segment), since);
       // A full log may have deleted the segment in the meantime.
       if (!isValid && this.#segments.includes(segment))
         faults.push({ line: after + 1, to, what: 'changed' });

@@ -135,20 +135,34 @@ export class AuditReader {
     await log.checkpoint();
     const begin = await this.#floor();
     const timeMs = clock.wallMs();
+    const msOf = (stored: StoredRow): number => Date.parse(read(stored)[0]?.time ?? '') || 0;
+    // Rows with a future date (from a wrong clock) must not block the archiving of later rows.
+    const isRecent = (ms: number): boolean => ms >= beforeMs && ms <= timeMs;
+    const kept = await log.kept.archivable(begin.seq, (stored) => !isRecent(msOf(stored)));
     let last: StoredRow | undefined;
     for await (const stored of this.#rowsAfter(begin.seq)) {
-      const [row] = read(stored);
-      const rowMs = row === undefined ? 0 : Date.parse(row.time);
+      const rowMs = msOf(stored);
+      if (isRecent(rowMs)) break;
       if (rowMs < beforeMs) last = stored;
-      // Skip rows with a future date (from a wrong clock), or they would block the archiving of
-      // later rows.
-      else if (rowMs <= timeMs) break;
     }
     const end = last === undefined ? begin : { seq: last[0], hash: hashOf(last[1]) };
-    const signed = signCheckpoint(clusterId, signer, { ...end, timeMs }, archiveAfter(begin));
+    const signed = signCheckpoint(
+      clusterId,
+      signer,
+      { ...end, timeMs },
+      archiveAfter(begin, kept.hash),
+    );
     const seal = Buffer.from(signed).toString('base64');
     const sealedAt = new Date(timeMs).toISOString();
-    return { peerId: signer.peerId, clusterId, begin, end, seal, sealedAt };
+    return {
+      peerId: signer.peerId,
+      clusterId,
+      begin,
+      end,
+      ...(kept.hash !== '' && { keptTo: kept.to }),
+      seal,
+      sealedAt,
+    };
   }
 
   /**

@@ -84,11 +84,18 @@ export const auditPart = z.strictObject({
   begin: head,
   /** The last row. Equals `begin` if no row is old enough. */
   end: head,
+  keptTo: count.optional().meta({
+    description: 'The archive starts with the entries up to this one, which a full log has kept',
+  }),
   seal: z.string().meta({ description: 'Base64-encoded signature over `begin` and `end`' }),
   sealedAt: time,
 });
 export type AuditPart = ViewOf<typeof auditPart>;
 
-/** Deletes the rows up to `seq`, once they have been archived. */
-export const auditArchivedRequest = z.strictObject({ seq: z.int().min(1), hash });
+/** Deletes the rows up to `seq`, and the kept rows up to `keptTo`, once they have been archived. */
+export const auditArchivedRequest = z.strictObject({
+  seq: z.int().min(1),
+  hash,
+  keptTo: z.int().min(1).optional(),
+});
 export const auditArchived = z.strictObject({ rows: count });

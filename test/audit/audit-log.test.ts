@@ -6,8 +6,9 @@ import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
 import type { AuditLog } from '../../src/audit/audit-log.ts';
 import { keptKey, rowKey } from '../../src/audit/layout.ts';
+import type { AuditReader } from '../../src/audit/reader.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
-import { MAX_RETENTION_MS } from '../../src/audit/schemas.ts';
+import { type AuditPart, MAX_RETENTION_MS } from '../../src/audit/schemas.ts';
 import { inheritRpc } from '../../src/audit/witness.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { MemoryNet } from '../support/memory-net.ts';
@@ -22,6 +23,23 @@ beforeAll(async () => {
 });
 
 const actionsOf = (rows: readonly AuditRow[]): readonly string[] => rows.map((r) => r.action);
+
+/** Writes the archive of a part, as `bzzz audit archive` does. */
+async function archiveText(reader: AuditReader, part: AuditPart): Promise<string> {
+  const { begin, end, keptTo = 0 } = part;
+  const { rows } = await reader.page({ after: 0, limit: Number.POSITIVE_INFINITY });
+  const lines = (async function* () {
+    yield* rows.filter(({ seq }) => seq <= keptTo || (seq > begin.seq && seq <= end.seq));
+  })();
+  return Buffer.concat(await Array.fromAsync(writeArchive(part, lines))).toString();
+}
+
+const check = (text: string) =>
+  verifyArchive(
+    (async function* () {
+      yield Buffer.from(text);
+    })(),
+  );
 
 describe('the audit log', () => {
   it('survives a killed process, and records how many rows were unsigned', async () => {
@@ -234,6 +252,27 @@ describe('the audit log', () => {
       expect(await reader.verify()).toMatchObject({ valid: true });
     });
 
+    it.each([true, false])('archives the kept rows (with the chain: %s)', async (withChain) => {
+      const host = new AuditHost(ann);
+      const log = await host.open(options);
+      const reader = host.reader(log);
+      await flood(host, log, 'record.put', 5);
+      host.clock.advance(1_000);
+      const middle = host.clock.wallMs();
+      await flood(host, log, 'record.put', 55);
+      const part = await reader.part(withChain ? host.clock.wallMs() + 1 : middle);
+      const text = await archiveText(reader, part);
+      const archived = text.split('"key.signed"').length - 1;
+      const { rows, ...verified } = await check(text);
+      expect(verified).toMatchObject({ valid: true, first: 1 });
+      await expect(check(text.replace('key.signed', 'key.sign'))).rejects.toThrow('was modified');
+      expect(await log.moveFloor(part.end, part.keptTo)).toBe(rows);
+      const left = await reader.page(SIGNED);
+      expect([archived + left.rows.length, left.rows.length === 0]).toEqual([240, withChain]);
+      expect(left).toHaveProperty('deletedBefore');
+      expect(await reader.verify()).toMatchObject({ valid: true });
+    });
+
     it.each([
       ['before', rowKey(2)],
       ['after', keptKey(2)],
@@ -245,6 +284,9 @@ describe('the audit log', () => {
       await flood(host, log, 'record.put', 40);
       const { faults } = await host.reader(log).verify();
       expect(faults).toMatchObject([{ line: 1, what: 'changed' }]);
+      await expect(host.reader(log).part(host.clock.wallMs() + 1)).rejects.toThrow(
+        'cannot archive',
+      );
     });
   });
 
@@ -528,20 +570,8 @@ describe('an archive', () => {
     await settle(host);
     const reader = host.reader(log);
     const part = await reader.part(Date.UTC(2026, 0, 1, 12));
-    const { rows } = await reader.page({ after: 0, limit: part.end.seq });
-    const file: Uint8Array[] = [];
-    const lines = (async function* () {
-      yield* rows;
-    })();
-    for await (const bytes of writeArchive(part, lines)) file.push(bytes);
-    return { host, log, reader, part, text: Buffer.concat(file).toString() };
+    return { host, log, reader, part, text: await archiveText(reader, part) };
   }
-  const check = (text: string) =>
-    verifyArchive(
-      (async function* () {
-        yield Buffer.from(text);
-      })(),
-    );
 
   it('verifies without a store, and the chain continues from its end', async () => {
     const { log, reader, part, text } = await archived();
@@ -558,6 +588,13 @@ describe('an archive', () => {
     const begin = { seq: seq - 1, hash: prev };
     const cut = [JSON.stringify({ ...JSON.parse(first), begin }), ...rest].join('\n');
     await expect(check(cut)).rejects.toThrow(/was modified/);
+  });
+
+  it('is rejected if a row was added outside the signed range', async () => {
+    const { reader, part, text } = await archived();
+    const longer = await archiveText(reader, { ...part, end: { ...part.end, seq: 8 } });
+    await expect(check(longer)).rejects.toThrow(/was modified/);
+    await expect(check(text.replace('\n', '\n{"seq":0}\n'))).rejects.toThrow(/was modified/);
   });
 
   it('includes old rows even if the clock was temporarily ahead', async () => {

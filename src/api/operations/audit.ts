@@ -95,7 +95,9 @@ const deleteArchivedEvents = operation({
   audit: 'audit.archive',
   body: auditArchivedRequest,
   response: auditArchived,
-  run: async ({ node }, { body }) => ({ rows: await node.audit.log.moveFloor(body) }),
+  run: async ({ node }, { body: { keptTo, ...end } }) => ({
+    rows: await node.audit.log.moveFloor(end, keptTo),
+  }),
 });
 
 export const auditRoutes = {

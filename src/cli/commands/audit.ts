@@ -283,28 +283,34 @@ async function archive(context: Context, file: string, before: string): Promise<
     query,
     timeoutMs: context.timeoutMs ?? VERIFY_MS,
   });
-  const { begin, end } = part;
-  if (end.seq === begin.seq) {
+  const { begin, end, keptTo } = part;
+  if (end.seq === begin.seq && keptTo === undefined) {
     throw new BzzzError('NOT_FOUND', `the audit log has no entries older than ${query.before}`, {
       hint: 'run `bzzz audit` to list the entries',
     });
   }
   const { writeBackup } = await import('../../backup/file-io.ts');
   const { writeArchive: archiveOf, verifyArchive } = await import('../../audit/archive.ts');
+  async function* allRows(): AsyncGenerator<AuditRow> {
+    yield* rowsOf(client, 0, keptTo ?? 0);
+    yield* rowsOf(client, begin.seq, end.seq);
+  }
+  const range = { first: 0, last: 0 };
   await writeBackup({
     path: file,
-    parts: archiveOf(part, rowsOf(client, begin.seq, end.seq)),
+    parts: archiveOf(part, allRows()),
     check: async (written) => {
-      const { valid, last } = await verifyArchive(written());
-      if (valid && last === end.seq) return;
+      const { valid, first, last } = await verifyArchive(written());
+      Object.assign(range, { first, last });
+      if (valid) return;
       throw new BzzzError('DISK_FAILED', `the archive ${file} failed verification`, {
         why: 'the audit log has missing or modified entries, or the file was not written correctly',
         hint: 'run `bzzz audit verify` to check whether the audit log has been modified',
       });
     },
   });
-  const { rows } = await client.invoke('POST /v1/audit/archived', { json: end });
-  context.result({ file, rows, first: begin.seq + 1, last: end.seq }, (done) =>
+  const { rows } = await client.invoke('POST /v1/audit/archived', { json: { ...end, keptTo } });
+  context.result({ file, rows, ...range }, (done) =>
     fields([
       ['file', done.file],
       ['lines', `${done.rows} (${done.first} to ${done.last})`],
@@ -321,7 +327,8 @@ async function* rowsOf(
     const query = { after: next, limit: Math.min(PAGE, last - next) };
     const page = await client.invoke('GET /v1/audit', { query });
     if (page.next === next) return;
-    yield* page.rows;
+    // Kept rows have gaps, so a page can reach beyond the range.
+    yield* page.rows.filter(({ seq }) => seq <= last);
     next = page.next;
   }
 }

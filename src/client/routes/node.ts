@@ -771,11 +771,15 @@ export interface NodeRoutes {
       clusterId: string;
       begin: { seq: number; hash: string };
       end: { seq: number; hash: string };
+      keptTo?: number;
       seal: string;
       sealedAt: string;
     };
   };
-  'POST /v1/audit/archived': { body: { seq: number; hash: string }; result: { rows: number } };
+  'POST /v1/audit/archived': {
+    body: { seq: number; hash: string; keptTo?: number };
+    result: { rows: number };
+  };
   'POST /v1/login': {
     body: { login: string };
     result: {
