@@ -199,9 +199,12 @@ const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyConfig, Compariso
     changed('guard', guardText(before.guard), guardText(after.guard), identity),
 };
 
-/** Returns one row per difference, and then the warnings about the resulting rules. */
+/**
+ * Returns one row per difference, and then the warnings about the resulting rules. Only `ruleWarnings`
+ * can say that a rule allows every path, because that depends on the key's suite.
+ */
 export function changeDetails(
-  { before, after }: Pick<KeyChangeView, 'before' | 'after'>,
+  { before, after, ruleWarnings }: Pick<KeyChangeView, 'before' | 'after' | 'ruleWarnings'>,
   nameOf: HostNamer,
 ): readonly Detail[] {
   if (after === null) {
@@ -211,6 +214,6 @@ export function changeDetails(
   const rows = comparisons.flatMap((compare) => compare(before, after, nameOf));
   if (rows.length === 0)
     return [row('change', 'none; the holders and rules are the same, apart from their order')];
-  const warnings = configWarnings(after.allow, after.guard).map(escapeText);
+  const warnings = (ruleWarnings ?? configWarnings(after.allow, after.guard)).map(escapeText);
   return warnings.length === 0 ? rows : [...rows, listRow('warning', warnings)];
 }

@@ -5,6 +5,7 @@
  */
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
+import { warningsField } from '../../../mpc/policy/formats/warnings.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import { row } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -31,7 +32,10 @@ export function conflictText(
             'history',
             `${progress(configNumber, epoch)} (this host: ${progress(key.configNumber, key.epoch)})`,
           ),
-          ...changeDetails({ before: localTerms, after: terms }, nameOf),
+          ...changeDetails(
+            { before: localTerms, after: terms, ...warningsField({ ...terms, suite: key.suite }) },
+            nameOf,
+          ),
         ];
   return `${nameOf(peerId)} has a different configuration:\n${detailsText([row('config hash', configHash), ...details], context.columns)}`;
 }

@@ -4,6 +4,7 @@
  */
 import { quoteIfOdd } from '../../../base/escape.ts';
 import type { KeyView, RecoveryReview, ResolveResponse } from '../../../mpc/api/responses.ts';
+import { impliesEveryPath } from '../../../mpc/policy/formats/path-limit.ts';
 import { ruleText } from '../../../mpc/policy/formats/rule-text.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import { type Detail, row } from '../../../mpc/review/detail.ts';
@@ -43,7 +44,12 @@ export const configRows = (
     row(label, text),
   ),
   ...(guard ? [] : [row('guard', 'none')]),
-  ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
+  ...allow.map((rule) =>
+    row(
+      'may sign',
+      ruleText(rule, quoteIfOdd) + (impliesEveryPath(rule, suite) ? ' at EVERY path' : ''),
+    ),
+  ),
 ];
 
 /** Shows all rules and not only their changes, because a restored host's own may be outdated. */

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { encodeJws } from '../../../../src/formats/jws.ts';
 import { parseMessage } from '../../../../src/formats/parse-message.ts';
+import { changeSession } from '../../../../src/mpc/changes/view.ts';
 import { newRuleTexts } from '../../../../src/mpc/policy/formats/new-rules.ts';
 import { parseRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
@@ -96,6 +97,18 @@ it('shows the warnings to the approvers of a change', () => {
   expect(changeDetails({ before, after }, String).at(-1)).toEqual({
     name: 'warning',
     values: [expect.stringContaining('any other claim')],
+  });
+});
+
+it('tells the approvers of a change that a rule allows every path', () => {
+  const before = { threshold: 2, parties: [], requesters: [], policy: 'auto' } as const;
+  const terms = { ...before, allow: rulesOf('raw') };
+  const pending = { change: { terms }, before, consents: new Map(), sinceMs: 0 } as never;
+  const key = { name: 'wallet', suite: 'ecdsa-secp256k1' } as const;
+  const { change } = changeSession(pending, { state: 'agreed' } as never, key, '' as never, 0);
+  expect(changeDetails(change, String).at(-1)).toEqual({
+    name: 'warning',
+    values: [expect.stringContaining('allows every path')],
   });
 });
 
