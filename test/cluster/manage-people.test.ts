@@ -72,7 +72,9 @@ it('sets up the first administrator, and warns until every host has the list', a
   const [first = '', , last = ''] = printed;
   expect(first).toMatch(/no access list was reported by n. and n.[^$]*the link omits/);
   expect(last).not.toMatch(/no access list|omits|differs/);
-  await shell(ada, steps('people:login', { LINK: printedLogin(last).split(' ')[2] ?? '' }));
+  const other = await type(cluster.founder, 'bzzz access link -q');
+  const links = [last, other].map((output) => /bzzz-link1\.\S+/.exec(output)?.[0]);
+  await shell(ada, steps('people:login', { 'LINK LINK': links.join(' ') }));
   expect(await type(cluster.founder, steps('people:init'))).toContain('already has list 1');
   await expectUsers('ada');
 });

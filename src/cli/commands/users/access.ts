@@ -159,15 +159,16 @@ async function init(
         ...changes.map((line) => `  ${line}`),
         ...(link === null
           ? []
-          : ['to log in, run this on your own machine:', `  bzzz login ${link}`]),
+          : hardened && after.members.length > 1
+            ? [
+                "to log in, run `bzzz login LINK LINK` on your own machine, with another host's link and this one:",
+                `  ${link}`,
+              ]
+            : ['to log in, run this on your own machine:', `  bzzz login ${link}`]),
       ]),
     () => (link === null ? [] : [link]),
   );
   context.warn(warnings);
-  if (link !== null && hardened && after.members.length > 1)
-    context.inform(
-      "add a second host's link to that command, because one host could print a false one",
-    );
 }
 
 type ApplyFlags = ApplyOptions & ChangeOptions & { readonly yes?: boolean };
