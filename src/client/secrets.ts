@@ -32,9 +32,10 @@ function findField(body: unknown, names: readonly string[]): string | undefined 
  * @throws UNAUTHORISED, as the host would.
  */
 export function checkRemoteBody(request: string, body: unknown): void {
-  if (findField(body, OWNER_FIELDS) === undefined) return;
+  // A setting such as `notify.url` is a secret too.
+  if (findField(body, OWNER_FIELDS) === undefined && request !== 'POST /v1/config') return;
   throw new BzzzError('UNAUTHORISED', `${request} is restricted to the user that runs the daemon`, {
-    why: 'the request contains key material or a passphrase, so it was not sent to the remote host',
+    why: 'the request may contain a secret, so it was not sent to the remote host',
     hint: 'run the command locally on the host',
     details: { scope: 'owner', byToken: true, route: request },
   });

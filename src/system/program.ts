@@ -57,6 +57,13 @@ const MARKER = 'STARTED_BY_BZZZ';
 const DRAIN_MS = 100;
 const GRACE_MS = 2_000;
 
+/**
+ * `BZZZ_TOKEN` is a secret, which a child could log or hand to a service that outlives it. The variable
+ * is emptied and not removed, so that a `bzzz` in the child fails instead of using another account.
+ */
+const withoutToken = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv =>
+  env.BZZZ_TOKEN === undefined ? env : { ...env, BZZZ_TOKEN: '' };
+
 /** A handle to a spawned program. */
 export class Program {
   /** Resolves when the program has exited. */
@@ -97,7 +104,7 @@ export class Program {
     const usesProc = options.requiresProc === true || hasProc();
     const direct = options.direct === true || !usesProc;
     const marker = randomUUID();
-    const variables = env === 'empty' ? {} : { ...env, [MARKER]: marker };
+    const variables = env === 'empty' ? {} : { ...withoutToken(env), [MARKER]: marker };
     await checkRunnable(file, variables, cwd);
     const [command, words] = direct ? [file, args] : reportingCommand(file, args, variables);
     const watchdog = await Watchdog.start(
@@ -365,7 +372,11 @@ export async function captureProgram(
 
 /** Runs a quick system tool synchronously, and returns its output, or undefined if it fails. */
 export function toolOutput(file: string, args: readonly string[]): string | undefined {
-  const { status, stdout } = spawnSync(file, args, { encoding: 'utf8', timeout: GRACE_MS });
+  const { status, stdout } = spawnSync(file, args, {
+    encoding: 'utf8',
+    timeout: GRACE_MS,
+    env: withoutToken(process.env),
+  });
   return status === 0 ? stdout : undefined;
 }
 

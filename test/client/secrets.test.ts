@@ -1,8 +1,11 @@
 /** Shares, tokens and other secrets reach only the host that they are meant for. */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpsServer, type Server } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { ROUTES } from '../../src/api/routes.ts';
@@ -13,6 +16,7 @@ import { connect } from '../../src/client/node/connect.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import { HttpHost } from '../../src/client/node/http-host.ts';
 import { NetworkHarness } from '../auth/harness.ts';
+import { inProcess } from '../cli/harness.ts';
 import { clientFixture } from './support.ts';
 
 const REFUSED = { code: 'BAD_REQUEST', message: expect.stringContaining('refusing to send') };
@@ -95,6 +99,19 @@ describe('with two hosts that take turns at one address', () => {
     const cli = new ControlClient({ socketPath: '', endpoint, timeoutMs: 20_000 });
     const signing = cli.call('POST', '/v1/sign', { json: { share: 's' } });
     await expect(signing).rejects.toMatchObject(REFUSED);
+    expect(a.received).toEqual([]);
+  });
+
+  it('a token in the environment attracts neither a share nor a setting', async () => {
+    const { a, url } = await setUp();
+    const home = mkdtempSync(join(tmpdir(), 'secrets-'));
+    onTestFinished(() => rmSync(home, { recursive: true }));
+    const share = join(home, 'share');
+    writeFileSync(share, '{}', { mode: 0o600 });
+    const env = { BZZZ_TOKEN: a.token, BZZZ_ENDPOINT: url };
+    const bzzz = async (line: string) => (await inProcess(line.split(' '), { home, env })).stderr;
+    expect(await bzzz(`sign k --message m --share ${share}`)).toContain('did not name');
+    expect(await bzzz('config set notify.url https://hooks.test/SECRET')).toContain('not sent');
     expect(a.received).toEqual([]);
   });
 

@@ -160,6 +160,14 @@ it('a program that handles a signal to its process group is awaited', async () =
   expect(await Program.run('sh', ['-c', script], options)).toEqual({ code: 3, signal: null });
 });
 
+it('a program does not inherit the token, and cannot take its absence for no token', async () => {
+  const env = { PATH: process.env.PATH, BZZZ_TOKEN: 'secret', BZZZ_TOKEN_FILE: '/ci.login' };
+  const { stdout } = await captureProgram('env', [], { env, maxBytes: 10_000 });
+  expect(String(stdout).split('\n')).toEqual(
+    expect.arrayContaining(['BZZZ_TOKEN=', 'BZZZ_TOKEN_FILE=/ci.login']),
+  );
+});
+
 it('captured output is limited in size and time', async () => {
   await expect(captureProgram('yes', [], { maxBytes: 1_000 })).rejects.toThrow(
     /exceeds the limit of 1000 bytes/,

@@ -21,7 +21,10 @@ function read(env: Variables, name: (typeof TOKEN_VARIABLES)[number]): string {
   if (text !== '' || env[name] === undefined || name === 'BZZZ_LOGIN') return text;
   throw new BzzzError('BAD_CONFIG', `${name} is set but empty`, {
     why: 'ignoring it could select another account or host',
-    hint: `give it a value, or run \`unset ${name}\``,
+    hint:
+      name === 'BZZZ_TOKEN' && env.STARTED_BY_BZZZ
+        ? 'give it a value; programs that bzzz starts do not inherit it, so use BZZZ_TOKEN_FILE for them'
+        : `give it a value, or run \`unset ${name}\``,
   });
 }
 

@@ -61,6 +61,16 @@ interface SignOptions extends MessageOptions, FileOptions {
   readonly meta?: string;
 }
 
+/** A host has seen a share even if it rejects it, so a forgotten variable must not select the host. */
+async function checkShareRecipient(context: Context): Promise<void> {
+  const { endpoint, tokenFile } = context.options;
+  if ((endpoint ?? tokenFile) !== undefined || !(await context.isRemote())) return;
+  throw new BzzzError('BAD_USAGE', '--share would send the share to a host that you did not name', {
+    why: 'a login or an environment variable selects a remote host',
+    hint: 'select the delegate with --data-dir or --socket on its machine, or else with --endpoint or --token-file',
+  });
+}
+
 async function sign(
   context: Context,
   key: string,
@@ -69,6 +79,7 @@ async function sign(
 ): Promise<void> {
   const signer = { key, share: options.share, fresh: options.fresh, meta: checkMeta(options.meta) };
   const { format, hash, path } = options;
+  if (options.share !== undefined) await checkShareRecipient(context);
   if (format === 'jws') {
     const { signToken } = await import('./sign-token.ts');
     return signToken(context, signer, dash, options);
