@@ -100,7 +100,7 @@ describe('adding and editing users', () => {
     expect((await exported(attic.head)).draft.users).toEqual(attic.head.list.users);
   });
 
-  it('keeps the key of a listed name, and warns if a name returns with another key', async () => {
+  it('keeps the key of a listed name, and refuses a name that returns with another key', async () => {
     const { ada, attic, hosts } = lab();
     const permission = { may: ['sign:release'] };
     await ada.run(addUser(user('cy', { may: ['read', 'sign:release'] })));
@@ -108,10 +108,10 @@ describe('adding and editing users', () => {
     await ada.run(addUser(signer('di')));
     expect(attic.head.list.keys).toEqual([['release', RELEASE.keyId]]);
     for (const name of ['cy', 'di']) await ada.run(editUser(name, { remove: permission }));
-    await ada.run(editUser('cy', { add: permission }));
-    expect(ada.reviewed.at(-1)?.warnings).toEqual([
-      expect.stringMatching(`${OTHER.keyId}.*${RELEASE.keyId}`),
-    ]);
+    await expect(ada.run(editUser('cy', { add: permission }))).rejects.toMatchObject({
+      code: 'CONFLICT',
+      hint: expect.stringContaining(`bzzz key pin ${OTHER.keyId}`),
+    });
   });
 
   it('accepts directories, patterns and labels', async () => {

@@ -33,7 +33,15 @@ export function conflictText(
             `${progress(configNumber, epoch)} (this host: ${progress(key.configNumber, key.epoch)})`,
           ),
           ...changeDetails(
-            { before: localTerms, after: terms, ...warningsField({ ...terms, suite: key.suite }) },
+            {
+              before: localTerms,
+              after: terms,
+              ...warningsField({
+                allow: terms.allow ?? [],
+                ...(terms.guard && { guard: terms.guard }),
+                suite: key.suite,
+              }),
+            },
             nameOf,
           ),
         ];
