@@ -18,7 +18,10 @@ export function keySuite(title: string, begin: () => Connector): void {
     afterAll(() => bzzz.close());
 
     it('creates a key once, and refuses other options', async () => {
-      const options: CreateKeyOptions = { allow: ['ssh-cert:max=60m'], limits: { perMinute: 9 } };
+      const options: CreateKeyOptions = {
+        allow: ['ssh-cert:principal=deploy,max=60m'],
+        limits: { perMinute: 9 },
+      };
       const create = (more = {}) => bzzz.createKey('lib-once', { ...options, ...more });
       const [{ keyId, suite, threshold, parties }, twin] = await Promise.all([create(), create()]);
       expect([suite, threshold]).toEqual(['ed25519', Math.floor(parties.length / 2) + 1]);

@@ -307,7 +307,12 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     const { founder } = cluster;
     await link('Certificates').click();
     await card('No certificate authorities').waitFor();
-    const ca = { name: 'staff', suite: 'ed25519', allow: ['ssh-cert:max=8h'], ca: { kind: 'ssh' } };
+    const ca = {
+      name: 'staff',
+      suite: 'ed25519',
+      allow: ['ssh-cert:name=any,max=8h'],
+      ca: { kind: 'ssh' },
+    };
     await founder.post('/v1/keys', { threshold: 2, parties: 3, ...ca });
     const issue = ['cert', 'ssh', 'staff', '--public-key', '-', '--principals', HOSTILE];
     await founder.json(issue, localCa().line);

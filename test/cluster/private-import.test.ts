@@ -61,7 +61,7 @@ describe.skipIf(lacksSsh() || lacks('age') || lacks('openssl'))('an imported pri
       a,
       `openssl ecparam -name prime256v1 -genkey | openssl ec -aes256 -passout 'pass:${PASSPHRASE}' -out ca.key
       openssl req -x509 -key ca.key -passin 'pass:${PASSPHRASE}' -subj /CN=Old -out ca.crt
-      cat ca.crt ca.key | bzzz key import - --name tls ${HOLDERS} --passphrase-file pass --allow 'x509:dns=*.lab,wildcard=no,max=any'
+      cat ca.crt ca.key | bzzz key import - --name tls ${HOLDERS} --passphrase-file pass --allow 'x509:dns=*.lab,wildcard=no,max=any,purpose=server'
       openssl req -new -newkey ed25519 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr
       bzzz cert issue --ca tls --ca-cert ca.crt --csr wiki.csr --days 7 --out wiki.crt
       openssl verify -CAfile ca.crt wiki.crt`,

@@ -82,7 +82,9 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
 
   it('keeps all revocations of an adopted root, including one made during the approval', async () => {
     const old = '--ca mca-old --ca-cert @old.crt';
-    await json(`key create mca-old ${HOLDERS} --allow x509:dns=*.lab,wildcard=no,max=any`);
+    await json(
+      `key create mca-old ${HOLDERS} --allow x509:dns=*.lab,wildcard=no,max=any,purpose=server`,
+    );
     await json('cert ca mca-old --subject Old --out @old.crt');
     for (const name of ['a', 'b', 'c']) await issue(name, `${old} --days 5`);
     await json(`cert revoke ${old} --crl @old.crl --create @a.crt`);
@@ -122,7 +124,9 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
   });
 
   it('can be an intermediate, whose certificate is renewed under the same root', async () => {
-    await json(`key create mca-sub ${HOLDERS} --allow x509:dns=*.lab,wildcard=no,max=5d`);
+    await json(
+      `key create mca-sub ${HOLDERS} --allow x509:dns=*.lab,wildcard=no,max=5d,purpose=server`,
+    );
     await json('cert request mca-sub --subject Sub --out @sub.csr');
     for (const root of ['root', 'rogue'])
       openssl(

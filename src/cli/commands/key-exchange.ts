@@ -302,7 +302,7 @@ export function addKeyExchange(key: Command, act: Act): void {
     .description('Split an existing private key among holders, or import a FROST share')
     .examples(
       'bzzz key import id_ed25519 --name desk --threshold 2 --parties 3',
-      'bzzz key import ca.key --name tls --threshold 2 --parties 3 --allow x509:max=90d',
+      'bzzz key import ca.key --name tls --threshold 2 --parties 3 --allow x509:dns=wiki.lab,max=90d,purpose=server',
       'bzzz key import mine.json --public all.json --name old --participants attic,cellar,shed',
     )
     .argument('<file>', 'OpenSSH, PKCS#8 or SEC 1 key, age identity, or key package (- for stdin)')

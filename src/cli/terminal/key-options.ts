@@ -12,7 +12,7 @@ import type { Command } from './examples.ts';
 import { commaList, composition, oneOf, parseInteger } from './input.ts';
 
 /** The help text of `--allow`. */
-export const ALLOW = 'Signing rule, such as openpgp or ssh-cert:max=8h (can be repeated)';
+export const ALLOW = 'Signing rule, such as openpgp or ssh-login:user=deploy (can be repeated)';
 
 /** Collects the values of `--allow`. */
 export const ruleList = (rule: string, before: readonly string[] = []): readonly string[] => [

@@ -44,7 +44,7 @@ export function validateCa(suite: SuiteName, config: Config, before?: Config): v
   if (suite !== 'ed25519' && suite !== 'ecdsa-p256')
     throw invalid(`${suite} keys cannot be managed CAs`, 'use an ecdsa-p256 or ed25519 key');
   const form = ca.kind === 'ssh' ? 'ssh-cert' : 'x509';
-  const example = `use rules such as ${form}:${ca.kind === 'ssh' ? 'principal=deploy,max=8h' : 'dns=*.lab,max=90d'}`;
+  const example = `use rules such as ${form}:${ca.kind === 'ssh' ? 'principal=deploy,max=8h' : 'dns=*.lab,wildcard=no,max=90d,purpose=server'}`;
   if (allow.length === 0) throw invalid('a managed CA needs signing rules', example);
   for (const rule of allow) {
     if (rule.form !== form)

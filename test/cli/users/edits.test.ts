@@ -71,7 +71,8 @@ describe('adding and editing users', () => {
 
   it("does not ask for a limit that the key's own rules impose", async () => {
     const { ada, attic, hosts } = lab();
-    for (const host of hosts) host.clusterKeys = [{ ...RELEASE, allow: ['x509:max=90d'] }];
+    for (const host of hosts)
+      host.clusterKeys = [{ ...RELEASE, allow: ['x509:name=any,max=90d,purpose=server'] }];
     const allow = [['release', 'x509:dns=a']] as const;
     await ada.run(addUser(user('cy', { allow })));
     expect(findUser(attic.head.list, 'cy')).toMatchObject({ allow });

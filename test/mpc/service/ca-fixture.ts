@@ -10,7 +10,7 @@ export const ca = {
   subject: toHex(encodeName([['CN', 'Lab CA']])),
   url: 'https://ca.lab:4750',
 } as const;
-export const MANUAL_RULE = 'x509:dns=wiki.lab,max=1d';
+export const MANUAL_RULE = 'x509:dns=wiki.lab,max=1d,purpose=server';
 export const ACME_RULE = 'x509:dns=*.lab,max=7d,acme=any';
 
 export const claimOf = (basis: Basis): Uint8Array => utf8Bytes(JSON.stringify(basis));

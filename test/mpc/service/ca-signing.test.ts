@@ -160,7 +160,7 @@ describe('a request to a managed CA', () => {
 
 describe('the basis', () => {
   it('separates ACME rules from manual rules', async () => {
-    const { a, b } = await start({ allow: ['x509:dns=intranet,max=1d', ACME_RULE] });
+    const { a, b } = await start({ allow: ['x509:dns=intranet,max=1d,purpose=server', ACME_RULE] });
     expect(await propose(a, b, plan(a))).toBe('form');
     for (const name of ['intranet', '*.lab'])
       expect(await propose(a, b, plan(a, { ...ACME, message: leaf(name) }))).toBe('form');

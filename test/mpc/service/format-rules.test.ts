@@ -109,7 +109,7 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
   });
 
   it('makes every other holder of an X.509 key enforce the certificate profile', async () => {
-    await create(cluster, 'tls', ['x509:dns=*.lab,wildcard=no,max=90d']);
+    await create(cluster, 'tls', ['x509:dns=*.lab,wildcard=no,max=90d,purpose=server']);
     await until('both keys everywhere', () =>
       cluster.nodes.every(({ party }) => party.keyCount === 2),
     );

@@ -16,7 +16,7 @@ const EXAMPLE = 'write a rule such as ssh-cert:principal=deploy,max=8h';
 const FORMAT_EXAMPLES: ReadonlyMap<string, string> = new Map([
   ['eth-tx', 'write a rule such as eth-tx:chain=1,value=0.5ether,fee=0.01ether'],
   ['jws', 'write a rule such as jws:iss=lab,aud=wiki,max=1h,claim=none'],
-  ['x509', "write a rule such as 'x509:dns=*.lab,wildcard=no,max=90d'"],
+  ['x509', "write a rule such as 'x509:dns=*.lab,wildcard=no,max=90d,purpose=server'"],
 ]);
 
 /** Hints for names that users commonly try instead of the real format names. */

@@ -5,11 +5,12 @@
 import type { ParsedMessage } from '../../../formats/types.ts';
 import {
   allowList,
-  expiryWarnings,
+  anyName,
   extensions,
   type Limit,
   limits,
   max,
+  missingLimits,
   orAny,
   textsOf,
 } from './limit.ts';
@@ -54,13 +55,20 @@ export const SSH_LOGIN_LIMITS = limits({
 export const SSH_CERT_LIMITS = limits({
   kind: KIND,
   principal: allowList({ field: 'principals', label: 'principal', required: 'a principal' }),
+  name: anyName,
   max: orAny(max),
   command: COMMAND,
   source: SOURCE,
   extension: extensions([]),
 });
 
-export const sshCertWarnings = expiryWarnings(SSH_CERT_LIMITS, 'certificates');
+export const sshCertWarnings = missingLimits(SSH_CERT_LIMITS, [
+  [
+    ['principal', 'name'],
+    'allows every principal, including root; add principal=NAME, or name=any',
+  ],
+  [['max'], 'allows certificates that never expire; add max=DURATION, or max=any'],
+]);
 
 export const SSH_SIG_LIMITS = limits({
   namespace: allowList({ field: 'namespace', label: 'namespace', required: 'a namespace' }),

@@ -27,6 +27,11 @@ const overriddenValues = (rule: FormatRule): readonly string[] =>
     return bound ? `repeats ${name}, so only the largest value applies; keep one value` : [];
   });
 
+const contradictedAnyName = (rule: FormatRule): readonly string[] =>
+  valuesOf(rule, 'name').length > 0 && ['dns', 'principal'].some((name) => valuesOf(rule, name)[0])
+    ? [`lists its names, so name=${ANY} has no effect; remove name=${ANY}`]
+    : [];
+
 /** Whether one rule's values of a limit allow at least as much as another's. */
 function allowsAsMuch(wide: FormatRule, narrow: FormatRule, name: string): boolean {
   const { bound, acceptsAny, hasDefault } = limitOf(narrow.form, name) ?? {};
@@ -92,6 +97,7 @@ export const formatFaults = (rule: FormatRule): readonly string[] =>
 /** The faults that a rule of any format can have. */
 export const ruleFaults = (rule: FormatRule, rules: readonly FormatRule[]): readonly string[] => [
   ...overriddenValues(rule),
+  ...contradictedAnyName(rule),
   ...overriddenRule(rule, rules),
   ...apparentPairs(rule),
 ];

@@ -23,9 +23,13 @@ it.each([
   ['jws:max=1h,max=8h,claim=none', 'repeats max'],
   ['jws:max=1h,claim=scope,claim=any', 'its other claim values have no effect'],
   ['ssh-cert:principal=a,max=1h,max=8h', 'repeats max'],
-  ['x509:dns=a.lab,max=1d,max=90d', 'repeats max'],
+  ['x509:dns=a.lab,max=1d,max=90d,purpose=server', 'repeats max'],
   ['ssh-cert:principal=a', 'allows certificates that never expire'],
-  ['x509:dns=a.lab', 'allows certificates and CRLs that never expire'],
+  ['x509:dns=a.lab,purpose=server', 'allows certificates and CRLs that never expire'],
+  ['x509:dns=a.lab,max=1d', 'allows certificates without a purpose'],
+  ['x509:max=1d,purpose=server', 'allows every name'],
+  ['ssh-cert:max=8h', 'allows every principal'],
+  ['ssh-cert:principal=a,name=any,max=8h', 'name=any has no effect'],
   ['ssh-cert:principal=a,command=ls,principal=b,command=sh,max=1h', 'its principal and command'],
   ['jws:iss=a,aud=x,iss=b,aud=y,max=1h,claim=none', 'every combination of its iss and aud'],
   ['ssh ssh-login:user=deploy', 'has no effect, because rule ssh allows more'],
@@ -39,6 +43,13 @@ it.each([
   const stored = texts.slice(0, -1);
   expect(() => newRuleTexts(texts, 'ed25519', { stored })).toThrow(warning);
   expect(newRuleTexts(texts, 'ecdsa-secp256k1', { stored: texts })).toEqual(texts);
+});
+
+it('allows every principal with name=any, and takes principal=any literally', () => {
+  const fields = { kind: 'user', principals: ['root'] };
+  const parsed = { ...token({}), form: 'ssh-cert', fields } as const;
+  expect(whyNotAllowed(rulesOf('ssh-cert:name=any'), parsed, 0)).toBeUndefined();
+  expect(whyNotAllowed(rulesOf('ssh-cert:principal=any'), parsed, 0)).toContain('principal root');
 });
 
 it('accepts raw beside another format, with a warning', () => {
@@ -74,7 +85,9 @@ it.each([
   'raw raw:path=m/0/*',
   'ssh-cert:principal=a,max=1h,principal=b',
   'ssh-cert:principal=a,max=1h ssh-cert:principal=b,max=8h',
-  'x509 x509:purpose=code,max=any',
+  'x509 x509:name=any,purpose=code,max=any',
+  'ssh-cert:name=any,max=8h',
+  'x509:dns=*.lab,max=7d,acme=any',
 ])('does not warn about %s', (rules) => expect(ruleWarnings(rulesOf(rules))).toEqual([]));
 
 it.each(['jws', 'jws:max=any,claim=any'])('%s allows any claim, header and lifetime', (rule) => {

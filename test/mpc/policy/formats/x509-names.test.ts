@@ -79,7 +79,7 @@ describe('the limit dns', () => {
   });
 
   it.each(['DNS:wiki.lab', 'IP:10.0.0.7', 'CN=ada'])('warns about the prefix in %s', (value) => {
-    expect(ruleWarnings(parseRules([`x509:dns=${value},max=1d`]))).toEqual([
+    expect(ruleWarnings(parseRules([`x509:dns=${value},max=1d,purpose=server`]))).toEqual([
       expect.stringMatching(/literally; write dns=[\w.]+$/),
     ]);
   });
@@ -102,7 +102,8 @@ describe('the limit wildcard', () => {
   });
 
   it('is recommended for a rule with a pattern', () => {
-    const warnings = (limits: string) => ruleWarnings(parseRules([`x509:${limits},max=1d`]));
+    const warnings = (limits: string) =>
+      ruleWarnings(parseRules([`x509:${limits},max=1d,purpose=server`]));
     expect(warnings('dns=*.lab')).toEqual([expect.stringContaining('add wildcard=no')]);
     expect(['dns=wiki.lab', 'dns=*.lab,wildcard=yes'].flatMap(warnings)).toEqual([]);
   });
