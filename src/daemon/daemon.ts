@@ -222,7 +222,6 @@ async function run(
         load: reload,
         node,
         setLogLevel: setLevel,
-        onReloaded: () => resources.configReloaded(),
       });
       hangup.handle(() => void reloader.reload());
       const context = createNodeContext(daemon, node, reloader, keyUnwrapper(files.key));

@@ -4,7 +4,6 @@
  * fails. It never writes them again, because an operator may have deleted a secret on purpose.
  * @module
  */
-import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { coarseClock } from '../base/coarse-clock.ts';
 import { systemCode } from '../base/errors.ts';
@@ -56,8 +55,6 @@ const listenAddress = (name: string): Resource => ({
   exists: () => hasAddress(name),
 });
 
-const CONFIG_REMEDY =
-  'put the file back; without it, a reload or restart resets its settings, including the signing policy';
 const PERMANENT_ADDRESS = /^\/ip[46]\/(?:0\.0\.0\.0|127\.[\d.]+|::1?)\//;
 
 function resourcesOf(config: Config): readonly Resource[] {
@@ -66,10 +63,9 @@ function resourcesOf(config: Config): readonly Resource[] {
   const sockets = [config.controlSocket, config.groupSocket].filter((path) => path !== 'off');
   return [
     ...files(
-      [...secrets, config.httpCertificate, genesis, formatFile(db)],
+      [...secrets, config.httpCertificate, config.configFile, genesis, formatFile(db)],
       'put the file back before the daemon restarts',
     ),
-    ...files([config.configFile], CONFIG_REMEDY),
     ...files(
       [...sockets, ...sockets.map(agentPath)],
       'make sure that its directory exists and is writable, so that the daemon can recreate the socket',
@@ -80,7 +76,6 @@ function resourcesOf(config: Config): readonly Resource[] {
 
 /** A resource counts as missing only if an earlier check has found it. */
 export class ResourceWatcher {
-  readonly #configFile: string;
   readonly #resources: readonly Resource[];
   readonly #log: Env['log'];
   readonly #task: Task;
@@ -88,7 +83,6 @@ export class ResourceWatcher {
   readonly #misses = new Map<string, number>();
 
   constructor(config: Config, { clock, log }: Pick<Env, 'clock' | 'log'>) {
-    this.#configFile = config.configFile;
     this.#resources = resourcesOf(config);
     this.#log = log;
     this.#task = new Task(coarseClock(clock), async ({ sleep }) => {
@@ -110,16 +104,6 @@ export class ResourceWatcher {
     return this.#resources
       .filter(({ name }) => (this.#misses.get(name) ?? 0) >= CHECKS_TO_CONFIRM)
       .map((resource) => resource.warning);
-  }
-
-  /** A reload without the configuration file applies the defaults, so the file is no longer needed. */
-  configReloaded(): void {
-    const path = this.#configFile;
-    if (existsSync(path) || !this.#misses.delete(path)) return;
-    this.#log.warn(
-      { hint: 'if that is not intended, put the file back and reload the daemon' },
-      `${path} was removed, so its settings now have their default values`,
-    );
   }
 
   /** Checks one resource at a time, so that a hung disk blocks only one worker thread. */

@@ -5,10 +5,11 @@
  * @module
  */
 
+import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { sha256, toHex } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
-import { toBzzzError } from '../base/errors.ts';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import {
@@ -71,18 +72,20 @@ export interface ReloaderDeps {
   readonly load: (fileText?: string) => Promise<EffectiveConfig>;
   readonly node: Reloadable;
   readonly setLogLevel: (level: Config['logLevel']) => void;
-  readonly onReloaded?: () => void;
 }
 
 /** Owns the running daemon's effective configuration. */
 export class ConfigReloader {
   #effective: EffectiveConfig;
+  /** Whether the configuration file existed when the settings were last loaded. */
+  #hasFile: boolean;
   readonly #deps: ReloaderDeps;
   /** Serializes reloads, because signals can arrive faster than the file is read. */
   readonly #queue = new SerialQueue();
 
   constructor(effective: EffectiveConfig, deps: ReloaderDeps) {
     this.#effective = effective;
+    this.#hasFile = existsSync(effective.config.configFile);
     this.#deps = deps;
   }
 
@@ -108,7 +111,7 @@ export class ConfigReloader {
    */
   set(change: SettingChange): Promise<SettingChangeResponse> {
     return this.#queue.run(async () => {
-      const plan = (): Promise<PlannedChange> => planChange(change, this.#deps.load);
+      const plan = (): Promise<PlannedChange> => planChange(change, (text) => this.#load(text));
       let planned = await plan();
       const { key, file } = planned;
       const { yaml } = SETTINGS[key];
@@ -137,10 +140,19 @@ export class ConfigReloader {
     });
   }
 
+  /** @throws BAD_CONFIG if the file was removed, which would reset the signing policy too. */
+  async #load(fileText?: string): Promise<EffectiveConfig> {
+    const path = this.#effective.config.configFile;
+    if (!this.#hasFile || existsSync(path)) return this.#deps.load(fileText);
+    throw new BzzzError('BAD_CONFIG', `configuration file ${path} was removed`, {
+      hint: 'put the file back, or create an empty one to reset all its settings',
+    });
+  }
+
   async #reload(): Promise<Changes | undefined> {
     const { log, events } = this.#deps.node.deps;
     try {
-      return this.#adopt(await this.#deps.load());
+      return this.#adopt(await this.#load());
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
       log.error(
@@ -162,6 +174,7 @@ export class ConfigReloader {
     const changes = { applied, needRestart: without(needRestart, ...known) };
     const before = this.#effective;
     this.#effective = withLiveSettings(this.#effective, next);
+    this.#hasFile ||= existsSync(next.config.configFile);
     this.#apply(before, this.#effective);
     log.info({ ...changes }, 'reloaded the configuration');
     if (changes.needRestart.length > 0) {
@@ -170,7 +183,6 @@ export class ConfigReloader {
         'some changed settings take effect only after a restart',
       );
     }
-    this.#deps.onReloaded?.();
     events.emit('config.reloaded', { ...changes });
     return changes;
   }

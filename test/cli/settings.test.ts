@@ -14,6 +14,7 @@ import { quietLogger } from '../support/world.ts';
 import { inProcess, type Ran } from './harness.ts';
 
 let h: Harness;
+let settings: ConfigReloader;
 let file: string;
 /** The log levels that were applied. */
 const levels: string[] = [];
@@ -39,7 +40,7 @@ async function daemon(text?: string): Promise<void> {
     });
   const effective = await load();
   const nothing = (): void => {};
-  const settings = new ConfigReloader(effective, {
+  settings = new ConfigReloader(effective, {
     load,
     setLogLevel: (level) => void levels.push(level),
     node: {
@@ -66,6 +67,17 @@ async function type(line: string): Promise<string> {
 const backIn = (printed: string): string => /to undo, run: bzzz (.*)\n$/.exec(printed)?.[1] ?? '';
 
 describe('config set', () => {
+  it('does not reset the other settings if the file was removed', async () => {
+    await daemon();
+    await type('config set log.level debug');
+    rmSync(file);
+    const change = 'config set sessions.timeout 2m';
+    expect((await run(change)).stderr).toContain('was removed');
+    expect([await settings.reload(), levels]).toEqual([undefined, ['debug']]);
+    writeFileSync(file, '', { mode: 0o600 });
+    expect(await settings.reload()).toMatchObject({ applied: ['log.level'] });
+  });
+
   it('reads a secret from stdin, and saves it only in a file that others cannot read', async () => {
     await daemon('');
     const save = () =>

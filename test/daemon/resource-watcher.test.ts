@@ -39,16 +39,3 @@ it.each(['identity.key', 'share.key', 'http.key', 'genesis.cbor', 'config.yaml',
     expect(watcher.warnings()).toEqual([]);
   },
 );
-
-it('warns once when a reload replaces a removed configuration file with the defaults', async () => {
-  const { path, logged, watcher } = await watching('config.yaml');
-  watcher.configReloaded();
-  writeFileSync(path, '');
-  await watcher.check();
-  watcher.configReloaded();
-  expect(logged).toEqual([]);
-  rmSync(path);
-  watcher.configReloaded();
-  for (let i = 0; i < 3; i++) await watcher.check();
-  expect([logged, watcher.warnings()]).toEqual([[expect.stringContaining('default values')], []]);
-});
