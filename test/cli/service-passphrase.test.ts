@@ -170,24 +170,22 @@ it.each([1, 2, 3, 4, 5])(
 );
 
 it.each([
-  ['preferred', true, '-firmware\n+driver', /^tpm/],
-  ['off', true, '+driver', /^disk undefined/],
-  ['preferred', false, '-firmware\n+driver\n-libraries', /^disk .*cannot load its TPM libraries/],
-  ['preferred', false, '-driver\n-libraries', /^disk .*no TPM 2.0 device/],
-  ['preferred', false, '-firmware', /^disk .*lockout/],
-  ['preferred', false, '+driver', /^failed: lockout/],
-  ['required', false, '-libraries', /^failed: .*libraries/],
+  ['tpm', true, '-firmware\n+driver', /^tpm$/],
+  ['disk', false, '-driver', /^disk$/],
+  ['tpm', false, '-firmware\n+driver\n-libraries', /^failed: .*cannot load its TPM libraries/],
+  ['tpm', false, '-driver\n-libraries', /^failed: .*no TPM 2.0 device/],
+  ['tpm', false, '+driver', /^failed: lockout/],
 ] as const)(
-  'seals with the TPM %s (working: %s) and the support %j',
-  async (tpm, works, report, expected) => {
-    const outcome = await sealCredential(tpm, {
-      support: async () => ({ isComplete: !report.includes('-'), report }),
+  'seals to %s (TPM working: %s) with the support %j',
+  async (protection, works, report, expected) => {
+    const outcome = await sealCredential(protection, {
+      support: async () => report,
       async encrypt(name) {
         if (works || name === 'disk') return { name, ciphertext: '' };
         throw new BzzzError('KEYSTORE_LOCKED', 'cannot encrypt', { why: 'lockout' });
       },
     }).then(
-      ({ credential, obstacle }) => `${credential.name} ${obstacle}`,
+      ({ name }) => name,
       ({ why }) => `failed: ${why}`,
     );
     expect(outcome).toMatch(expected);

@@ -141,7 +141,8 @@ describe.skipIf(reason !== undefined || ['swtpm', 'systemd-creds', 'dpkg-deb'].s
     });
 
     it('encrypts a new host from the start, and says what it protects without a TPM', async () => {
-      expect(await root(steps('tpm:seal'))).toMatch(/no TPM 2\.0 device.*credential\.secret/s);
+      await expect(root(steps('tpm:seal'))).rejects.toThrow('no TPM 2.0 device');
+      expect(await root('bzzz key passphrase --generate --no-tpm')).toContain('credential.secret');
       await root('bzzz init --cluster lab');
       expect(await plainFiles()).toBe('');
       await root(`systemctl stop; rm -r /var/lib/bzzz ${DROP_IN}`);

@@ -84,9 +84,9 @@ async function changeForService(context: Context, config: Config, options: Optio
     ]);
   const { file } = options;
   const generated = file === undefined ? randomBytes(GENERATED_BYTES).toString('hex') : null;
-  const tpm = options.requireTpm ? 'required' : options.tpm ? 'preferred' : 'off';
+  const protection = options.tpm ? 'tpm' : 'disk';
   const secret = file === undefined ? utf8Bytes(`${generated}\n`) : await readNewPassphrase(file);
-  const { credential, protection, obstacle } = await sealCredential(tpm, {
+  const credential = await sealCredential(protection, {
     encrypt: (kind) => systemd.encryptCredential(secret, kind),
     support: systemd.tpmSupport,
   }).finally(() => secret.fill(0));
@@ -109,7 +109,6 @@ async function changeForService(context: Context, config: Config, options: Optio
       () => false,
     ));
   const warnings = [
-    ...(obstacle === undefined ? [] : [obstacle]),
     ...(protection === 'tpm'
       ? []
       : [
@@ -213,9 +212,10 @@ export function addKeyPassphrase(key: Command, act: Act): void {
     .option('--generate', 'Generate the passphrase of the system service, and print it once')
     .option('--no-tpm', 'Do not seal the passphrase of the system service to the TPM')
     .addOption(
-      new Option('--require-tpm', 'Fail if the passphrase cannot be sealed to the TPM').conflicts(
-        'tpm',
-      ),
+      new Option(
+        '--require-tpm',
+        'Fail if the passphrase cannot be sealed to the TPM (default)',
+      ).conflicts('tpm'),
     )
     .option('--file <file>', 'File containing the new passphrase (mode 0600)')
     .option(
@@ -227,7 +227,7 @@ export function addKeyPassphrase(key: Command, act: Act): void {
     .addHelpText(
       'after',
       '\nFor the system service, run it as root with --generate or --file. It seals the passphrase\n' +
-        'to the TPM if there is one, and restarts the service, which encrypts its shares and identity.\n' +
+        'to the TPM, and restarts the service, which encrypts its shares and identity.\n' +
         'If your own drop-in passed an earlier passphrase, remove those lines afterward.\n' +
         '\nFor your own daemon, stop it first. The current passphrase is read from the file that\n' +
         'BZZZ_KEY_PASSPHRASE_FILE specifies. Point that setting to the new file afterward.\n' +

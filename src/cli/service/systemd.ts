@@ -61,12 +61,12 @@ async function systemctl(...args: readonly string[]): Promise<void> {
   });
 }
 
-export async function tpmSupport(): Promise<{ isComplete: boolean; report: string }> {
+export async function tpmSupport(): Promise<string> {
   let result = await run('systemd-creds', ['has-tpm2']);
   // systemd 257 moved the verb, and later versions may drop it here.
   if (/unknown (?:command )?verb/i.test(result.failure ?? ''))
     result = await run('systemd-analyze', ['has-tpm2']);
-  return { isComplete: result.failure === undefined, report: result.stdout.toString() };
+  return result.stdout.toString();
 }
 
 const decrypt = ({ name, ciphertext }: Credential): ReturnType<typeof run> =>
