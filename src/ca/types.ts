@@ -166,6 +166,7 @@ export type CaRule =
   | 'ca-outdated'
   | 'ca-quota'
   | 'ca-restored'
+  | 'ca-adoption'
   | 'ca-revoked-key'
   | 'ca-total-quota'
   | 'ca-unvalidated';

@@ -6,6 +6,7 @@ import { taggedHashHex } from '../../src/base/bytes.ts';
 import { Authorities } from '../../src/ca/service/authorities.ts';
 import { caSync, type Filter, MAX_KNOWN_IDS, PAGE } from '../../src/ca/service/messages.ts';
 import { INVENTORY_TAG, type Issued } from '../../src/ca/state/inventory.ts';
+import { nextList } from '../../src/ca/state/revocations.ts';
 import { type Attribution, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/ca/types.ts';
 import { reserveWith } from '../support/small-disk.ts';
 import { type Host, Lab } from './lab.ts';
@@ -222,14 +223,29 @@ describe('the inventory', () => {
   });
 });
 
+const x509 = {
+  isRootSerial: () => false,
+  subjectKey: () => undefined,
+  ownMessage: () => undefined,
+  listenerProblem: () => undefined,
+  verifyChain: (all: readonly Uint8Array[]) => ({ certificates: all, until: all[0]![0]! }),
+};
+
+it('signs no list for an adopted CA until its earlier lists and its chain are uploaded', async () => {
+  const key = { isAdopted: true, longestLifetimeMs: undefined };
+  const lab = await Lab.open({ key, formatOf: () => ({ ...TOY_FORMAT, x509 }) });
+  const [a, b] = lab.hosts;
+  await expect(lab.run(lab.revoke(b, ['0b']))).rejects.toThrow('is unfinished');
+  expect(lab.hosts.flatMap(({ lists }) => lists.lists)).toEqual([]);
+  const earlier = nextList(a.lists, lab.key, lab.now - 2 * DAY_MS, ['0a']);
+  await a.ca.importList(toySigned(TOY_FORMAT.listMessage(earlier)));
+  await a.ca.importChain([Uint8Array.of(1)]);
+  await lab.advance(MINUTE_MS);
+  expect(b.lists.newest?.from).toBeGreaterThan(earlier.from);
+  expect([...b.lists.newest!.entries.keys()]).toEqual(['0a']);
+});
+
 it('keeps and replicates the CA certificate that expires last', async () => {
-  const x509 = {
-    isRootSerial: () => false,
-    subjectKey: () => undefined,
-    ownMessage: () => undefined,
-    listenerProblem: () => undefined,
-    verifyChain: (all: readonly Uint8Array[]) => ({ certificates: all, until: all[0]![0]! }),
-  };
   const lab = await Lab.open({ formatOf: () => ({ ...TOY_FORMAT, x509 }) });
   const [a, , c] = lab.hosts;
   lab.crash(c);

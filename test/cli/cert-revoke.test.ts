@@ -33,8 +33,11 @@ const ROUTES: RouteTable = { ...authorityRoutes, ...revocationRoutes };
 async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, agoMs = 30_000) {
   const ca = testCa({}, { isAdopted: longestLifetimeMs === undefined, longestLifetimeMs });
   const key = kind === 'ssh' ? { ...ca.key, ca: { kind } } : ca.key;
-  const lab = await Lab.open({ key, sign: ca.sign, formatOf, startMs: Date.now() - agoMs });
+  const lab = new Lab({ key, sign: ca.sign, formatOf, startMs: Date.now() - agoMs });
   const [a, b, c] = lab.hosts;
+  for (const host of lab.hosts) await lab.start(host);
+  if (kind === 'x509') await a.ca.importChain([ca.root(lab.now)]);
+  await lab.advance(30_000);
   const home = mkdtempSync(join(tmpdir(), 'bzzz-revoke-'));
   onTestFinished(() => rmSync(home, { recursive: true }));
   const lies = new Map<string, unknown>();

@@ -143,8 +143,8 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
       'not reach a root',
     );
     const adopt = 'cert adopt mca-sub --ca-cert @chain.crt';
-    const [{ warnings }] = await Promise.all([json(adopt), json(adopt, 1)]);
-    expect(warnings.join()).toContain('no earlier revocation list');
+    expect((await run(adopt)).stderr).toMatch(/No revocation list.*--yes mca-sub/s);
+    await Promise.all([0, 1].map((host) => json(`${adopt} --yes mca-sub`, host)));
     await issue('leaf', '--ca mca-sub --days 1');
     expect(openssl('verify -CAfile @root.crt -untrusted @leaf.crt @leaf.crt')).toContain(': OK');
 

@@ -149,9 +149,15 @@ export class Authority {
     const { clock, self, log } = this.#deps;
     let attempts = 0;
     do {
-      const { key, lists, isWaiting } = this.state;
+      const { key, lists, isWaiting, isAdopting } = this.state;
       const index = key.parties.find(({ peerId }) => peerId === self)?.index;
-      if (!index || key.isRetired || isWaiting || !isDue(lists.state, clock.wallMs())) {
+      if (
+        !index ||
+        key.isRetired ||
+        isWaiting ||
+        isAdopting ||
+        !isDue(lists.state, clock.wallMs())
+      ) {
         attempts = 0;
         this.renewalError = undefined;
         continue;

@@ -176,7 +176,8 @@ export class Reviewer {
     { from, serials }: ListClaim,
     state: RevocationState,
   ): ListContent {
-    const { key, format, isWaiting } = this.#state;
+    const { key, format, isWaiting, isAdopting } = this.#state;
+    if (isAdopting) throw caRefusal('ca-adoption', `the adoption of CA ${key.name} is unfinished`);
     if (isWaiting) {
       const reason = `a holder of CA ${key.name} was restored, and may lack recent revocations`;
       throw caRefusal('ca-restored', reason);

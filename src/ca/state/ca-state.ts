@@ -102,6 +102,11 @@ export class CaState {
     return this.#isWaiting;
   }
 
+  /** `cert adopt` uploads the chain after the earlier lists, so until then revocations may be missing. */
+  get isAdopting(): boolean {
+    return this.#key.isAdopted && this.#format.x509 !== undefined && this.#chain === undefined;
+  }
+
   /** While this host is waiting after a restore, the time of the backup or snapshot. */
   get savedAtMs(): number | undefined {
     return this.#savedAtMs;

@@ -47,6 +47,7 @@ const REFUSAL_RULES: readonly HelpRow[] = [
     'ca-restored',
     'A restored or new holder signs no list until it has synchronized, or until `bzzz resume`.',
   ],
+  ['ca-adoption', 'The CA signs no list until `bzzz cert adopt` has uploaded its files.'],
   ['ca-revoked-key', 'The ACME order is for the key of a revoked certificate.'],
   ['ca-unvalidated', 'The holder has not validated the ACME order.'],
   ['party, role', 'The host is not a holder, or its role does not allow the operation.'],

@@ -13,6 +13,7 @@ export const CLAIM_BYTES = 48 * 1_024;
 export const CA_CONFLICTS: ReadonlyMap<string, string> = new Map([
   ['ca-outdated', 'the proposed revocation list is outdated'],
   ['ca-restored', 'a holder of the CA was restored, and may lack recent revocations'],
+  ['ca-adoption', 'the adoption of the CA is unfinished'],
   ['ca-revoked-key', 'the public key belongs to a revoked certificate'],
   ['ca-quota', 'a quota of the CA is used up'],
   ['ca-total-quota', 'the host, user or token has used its quota of revocations'],

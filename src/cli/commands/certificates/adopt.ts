@@ -22,7 +22,7 @@ import { decodeCertificates, decodeOne } from '../../../ca/x509/pem.ts';
 import { caPublicKey, isX509Key, type X509Key } from '../../../ca/x509/templates.ts';
 import { caFromJson, caToJson } from '../../../mpc/ca-json.ts';
 import type { ControlClient } from '../../terminal/client.ts';
-import { confirm } from '../../terminal/confirm.ts';
+import { confirm, requireName } from '../../terminal/confirm.ts';
 import type { Context } from '../../terminal/context.ts';
 import { checkOneStdin } from '../../terminal/input.ts';
 import { whileAwaitingConsent } from '../texts/key-changes.ts';
@@ -47,6 +47,8 @@ interface Adoption {
   readonly chain?: Chain | undefined;
   readonly lists: readonly SignedList[];
   readonly warnings: readonly string[];
+  /** Whether the adoption may undo earlier revocations. */
+  readonly mayLackLists?: boolean;
 }
 
 const readCopy = (client: ControlClient, key: X509Key) =>
@@ -103,17 +105,17 @@ async function x509Adoption(
   for (const path of options.crl ?? []) lists.push(await readCrl(context, key, path));
   const warnings = [...copy.warnings, ...checkEarlierLists(lists, Date.now())];
   if (!stored?.chain) {
-    warnings.push(
-      lists.length === 0
-        ? 'no earlier revocation list was found; if this CA has revoked a certificate, run the command again with --crl FILE'
-        : `earlier certificates keep their CRL URL, so keep publishing the list there with \`bzzz cert revoke --ca ${name} --crl FILE\``,
-    );
+    if (lists.length > 0)
+      warnings.push(
+        `earlier certificates keep their CRL URL, so keep publishing the list there with \`bzzz cert revoke --ca ${name} --crl FILE\``,
+      );
   } else if (chain && chain.until < Date.parse(stored.chain.until)) {
     warnings.push(`the stored CA certificate lasts longer than ${file}, so it is kept`);
   }
   if (current?.url !== undefined && current.url !== key.ca.url)
     warnings.push(`earlier certificates get their CRL from ${current.url}, so keep it reachable`);
-  return { key, chain, lists, warnings };
+  const mayLackLists = !stored?.chain && lists.length === 0;
+  return { key, chain, lists, warnings, mayLackLists };
 }
 
 function sshAdoption(found: CaKey, { caCert, crl, url }: AdoptOptions): Adoption {
@@ -166,7 +168,7 @@ async function propose(
   return whileAwaitingConsent(context, client, key.keyId, request).catch((thrown: unknown) => {
     if (['SESSION_EXPIRED', 'INTERRUPTED', 'TIMEOUT'].includes(toBzzzError(thrown).code))
       context.warn([
-        'if the change is approved later, run this command again to upload its files and revocations',
+        'if the change is approved later, run this command again to finish the adoption',
       ]);
     throw thrown;
   });
@@ -210,9 +212,11 @@ export async function adopt(
   const early = [...adoption.warnings, ...removed.map((rule) => `this replaces the rule ${rule}`)];
   context.warn(early);
   const text = `Key ${name} will sign only as a managed CA. This cannot be undone.\n`;
-  await confirm(context, options.yes, async () =>
-    view.ca ? undefined : { text, subject: 'key', names: [name] },
-  );
+  const prompt = { text, subject: 'key', names: [name] } as const;
+  if (adoption.mayLackLists) {
+    const loss = `No revocation list was found. If this CA has one, specify it with --crl, or its revoked certificates become valid again.\n`;
+    await requireName(context, options.yes, { ...prompt, text: text + loss });
+  } else await confirm(context, options.yes, async () => (view.ca ? undefined : prompt));
 
   const warnings = [...(await propose(context, client, key, allow)).warnings];
   const changed = await findCaKey(context, key.keyId);
@@ -224,7 +228,7 @@ export async function adopt(
     const json = { list: toBase64(encoded) };
     await client.invoke('POST /v1/ca/:key/lists', { params: { key: key.keyId }, json });
   }
-  // The chain follows the lists, because hosts warn about a CA until it has one.
+  // The chain follows the lists, because holders sign no list until they have it.
   await upload(client, adoption, issued);
   warnings.push(...(await revokeTargets(context, ca, [])).warnings);
   await reportConfirmation(context, client, changed.view);

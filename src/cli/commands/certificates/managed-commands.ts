@@ -95,7 +95,8 @@ export function addManagedCommands(cert: Command, act: Act): void {
       '\nThe key keeps its rules, unless --names, --principals or --allow replace them.\n' +
         'A threshold and a majority of the holders must approve the change, which is permanent.\n' +
         'The files are checked before the proposal, and uploaded after its approval.\n' +
-        'If the command ends before that, run it again. Also repeat it to add further files.',
+        'If the command ends before that, run it again. Also repeat it to add further files.\n' +
+        'Without an earlier revocation list, a script must confirm the adoption of an X.509 CA with --yes.',
     )
     .action(
       act<AdoptOptions>(async (context, options, [key = '', files = []]) =>
