@@ -329,16 +329,17 @@ describe('a withheld revocation from before the certificate was issued', () => {
 });
 
 describe('the removal of a user', () => {
-  it('revokes client certificates, including withheld ones, and only lists the others', async () => {
-    const { issue, remove, revoked } = await setUp();
+  it('revokes client certificates, including withheld ones, and fails until the others are revoked', async () => {
+    const { issue, remove, revoke, revoked } = await setUp();
     const clients = [await issue('bob'), await issue('bob', ['client'], true)];
     const kept = [await issue('bob', ['server', 'client'])];
     await issue('eve');
     expect(await remove('bob')).toMatchObject({
-      problems: [],
+      problems: [expect.stringContaining(kept[0]!)],
       certificates: [{ ca: 'tls', revoked: expect.arrayContaining(clients), kept }],
     });
     expect(revoked()).toEqual(clients.sort());
+    await revoke({ user: ['bob'] });
     expect((await remove('bob')).problems).toEqual([]);
   });
 
@@ -363,7 +364,7 @@ describe('the removal of a user', () => {
     const { issue, frame, remove, revoked } = await setUp();
     const serial = await issue(user, [purpose]);
     frame(serial);
-    expect((await remove('bob')).problems).toEqual([expect.stringContaining(serial)]);
+    expect((await remove('bob')).problems.at(-1)).toContain(`disagree about ${serial}`);
     expect(revoked()).toEqual([]);
   });
 
@@ -378,7 +379,7 @@ describe('the removal of a user', () => {
         return { ...rest, entries: [...entries, twin] };
       };
     }
-    expect((await remove('bob')).problems).toEqual([expect.stringContaining(serial)]);
+    expect((await remove('bob')).problems.at(-1)).toContain(`disagree about ${serial}`);
     expect(revoked()).toEqual([]);
   });
 

@@ -1,6 +1,6 @@
 /**
- * Revokes the client certificates of removed users on every managed CA. It only lists their server
- * certificates, so that a removal stops no service. The client does this, and not each host, because
+ * Revokes the client certificates of removed users on every managed CA. A valid server certificate
+ * fails the command instead, so that a removal stops no service. The client does this, and not each host, because
  * a guarded CA needs an administrator's signed request.
  * @module
  */
@@ -29,7 +29,7 @@ export interface Offboarding {
   readonly certificates: { ca: string; revoked: string[]; kept: string[] }[];
   readonly lines: string[];
   readonly warnings: string[];
-  /** The reasons why a client certificate may still be valid. */
+  /** The reasons why a certificate may still be valid. */
   readonly problems: string[];
 }
 
@@ -53,21 +53,21 @@ async function revokeOn(
   const kept = servers.filter(({ state }) => state !== 'revoked');
   const record = { ca: name, revoked: [] as string[], kept: kept.map(({ serial }) => serial) };
   if (entries.length > 0) report.certificates.push(record);
-  if (kept.length > 0)
-    report.warnings.push(
-      `these server certificates of CA ${name} were not revoked, and may also work as client certificates: ${entriesText(kept)}; replace them, and run \`bzzz cert revoke --ca ${name} --user NAME\``,
-    );
 
   if ((await confirmedStatus(ca)).isRetired) {
     // Its holders may be permanently lost, which must not fail every later removal.
     report.warnings.push(...searchProblems(ca, isComplete, []));
-    const valid = others.filter(({ state }) => state !== 'revoked');
+    const valid = entries.filter(({ state }) => state !== 'revoked');
     if (valid.length > 0)
       report.problems.push(
         `CA ${name} is retired and cannot revoke ${entriesText(valid)}, so make your servers stop trusting it`,
       );
     return;
   }
+  if (kept.length > 0)
+    report.problems.push(
+      `these server certificates of CA ${name} are valid, and may also work as client certificates: ${entriesText(kept)}; replace them, and run \`bzzz cert revoke --ca ${name} --user NAME\``,
+    );
   let disputed = others;
   if (others.length > 0) {
     // This includes revoked ones, because an earlier run may have ended before their confirmation.
