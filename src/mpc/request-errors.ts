@@ -100,7 +100,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ['ca-total-quota', () => 'revoke as another user or token, and through another host'],
   ['ca-restored', () => 'start the other holders, or run `bzzz resume` on the restored host'],
   ['ca-adoption', (key) => `repeat \`bzzz cert adopt ${key}\` with its files`],
-  ['ca-revoked-key', () => 'create a new private key, and order the certificate again'],
+  ['ca-revoked-key', () => 'create a new private key, and request a certificate for it'],
   ['ca-unvalidated', () => 'check that every holder can reach the names, and start a new order'],
   ['role', () => 'try again when `bzzz roster` shows the same members on every host'],
   ['rate', (key) => `wait a minute and try again; \`bzzz key show ${key}\` shows the rate limit`],

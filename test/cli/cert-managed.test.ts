@@ -15,7 +15,6 @@ import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
-import { keyHashOf } from '../../src/ca/state/revoked-keys.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
 import { subjectText, type Validity, validityFrom } from '../../src/ca/x509/fields.ts';
 import { decodeCertificates, pemText, readSignedCertificate } from '../../src/ca/x509/pem.ts';
@@ -128,23 +127,6 @@ describe('issue', () => {
     expect(daysOf(printed(await succeeds(`${ISSUE} --san db.lab`)))).toBe(60);
     await fails(`${ISSUE} --san a.example`, 'does not allow name a.example');
     await fails(`${ISSUE} --san ca.lab`, 'reserved');
-  });
-
-  it('warns about the key of a revoked certificate', async () => {
-    const { succeeds, hosts, file } = await setUp();
-    const first = await succeeds(ISSUE);
-    writeFileSync(`${file}.crt`, first.stdout);
-    expect(first.stderr).not.toContain('revoked');
-    const revokedKeys = [keyHashOf(format.x509.subjectKey(printed(first).encoded)!)];
-    for (const host of hosts) {
-      const honest = host.serve!;
-      host.serve = (request, response) =>
-        request.path.endsWith('/lists')
-          ? { newest: listOf([]), unmerged: [], revokedKeys }
-          : honest(request, response);
-    }
-    for (const command of [ISSUE, 'renew FILE.crt --force'])
-      expect((await succeeds(command)).stderr).toContain('belongs to a revoked certificate');
   });
 
   it('accepts the options of an unmanaged key if it can honor them', async () => {

@@ -25,7 +25,7 @@ import { Context } from '../../src/cli/terminal/context.ts';
 import { findCertificates } from '../../src/client/certificates/inventory.ts';
 import { caToJson } from '../../src/mpc/ca-json.ts';
 import { type Host, Lab, NEVER } from '../ca/lab.ts';
-import { testCa } from '../ca/support.ts';
+import { testCa, testKey } from '../ca/support.ts';
 
 const ROUTES: RouteTable = { ...authorityRoutes, ...revocationRoutes };
 
@@ -146,6 +146,24 @@ describe('cert revoke', () => {
     const { warnings } = await revoke({ serial, reason: 'superseded' });
     expect(warnings).toContainEqual(expect.stringContaining('--reason does not apply'));
     expect(await refused()).toEqual([serial, serial]);
+  });
+
+  it("certifies a revoked certificate's key again only after a routine reason", async () => {
+    const { lab, ca, a, c, revoke } = await setUp();
+    const { publicKey } = testKey();
+    const certify = async (host: Host) => {
+      const message = ca.leaf('wiki.lab', { publicKey });
+      await lab.sign(host, { message });
+      return [ca.format.readLeaf(message)!.serial];
+    };
+    const serial = await certify(a);
+    lab.crash(c);
+    await revoke({ serial, reason: 'superseded' });
+    await lab.start(c);
+    await lab.advance(1_000);
+    await certify(c);
+    await revoke({ serial });
+    await expect(certify(a)).rejects.toThrow('belongs to revoked certificate');
   });
 
   it('splits over 1,000 serials into several requests', async () => {

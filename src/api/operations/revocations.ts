@@ -107,7 +107,7 @@ const getLists = operation({
     unmerged: z.array(listField).meta({ description: 'Lists with entries that the newest lacks' }),
     revokedKeys: z
       .array(z.string())
-      .meta({ description: 'Hashes of the public keys that this host refuses over ACME' }),
+      .meta({ description: 'Hashes of the public keys that this host refuses to certify' }),
   }),
   async run({ node }, call) {
     const { state } = await calledAuthority(node, call);

@@ -64,7 +64,11 @@ export class Reviewer {
     const clear = (basis: Basis, source: Attribution['source'], caller: string): Clearance =>
       this.#leaf(message, leaf.serial, basis, { source, via, by: caller });
     if (listener) return clear({ kind: 'maintenance' }, 'listener', '');
-    if (claim?.kind !== 'acme') return clear({ kind: 'manual' }, 'manual', by);
+    if (claim?.kind !== 'acme') {
+      // The requester may have missed a routine reason, and its refusal would end the request.
+      if (via !== this.#deps.self) await this.#checkKey(message);
+      return clear({ kind: 'manual' }, 'manual', by);
+    }
     const account = await this.#deps.reviewOrder(request, claim.jws);
     await this.#checkKey(message);
     return clear({ kind: 'acme', account }, 'acme', account);
@@ -90,7 +94,7 @@ export class Reviewer {
       throw caRefusal('ca-quota', `host ${via} has recently asked for too many ${what}`);
   }
 
-  /** Many ACME clients renew with the same key, which would undo its revocation. */
+  /** Many clients renew with the same key, which would undo its revocation. */
   async #checkKey(message: Uint8Array): Promise<void> {
     const revoked = await this.#state.revokedKeys.all();
     const key = revoked.size > 0 ? this.#state.format.x509?.subjectKey(message) : undefined;

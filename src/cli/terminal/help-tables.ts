@@ -48,7 +48,7 @@ const REFUSAL_RULES: readonly HelpRow[] = [
     'A restored or new holder signs no list until it has synchronized, or until `bzzz resume`.',
   ],
   ['ca-adoption', 'The CA signs no list until `bzzz cert adopt` has uploaded its files.'],
-  ['ca-revoked-key', 'The ACME order is for the key of a revoked certificate.'],
+  ['ca-revoked-key', 'The request is for the key of a revoked certificate.'],
   ['ca-unvalidated', 'The holder has not validated the ACME order.'],
   ['party, role', 'The host is not a holder, or its role does not allow the operation.'],
   ['ephemeral', 'The key would have too few persistent holders, and lacks `--ephemeral`.'],

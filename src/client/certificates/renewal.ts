@@ -11,29 +11,23 @@ import { checkRenewable } from '../../ca/x509/renewal.ts';
 import type { HostClient } from '../host-client.ts';
 import { quorumRead } from '../quorum-read.ts';
 import type { ConfirmedCa } from './confirmed-ca.ts';
-import { hasRevokedKey, REVOKED_KEY_WARNING } from './revoked-key.ts';
 
 const LIST_TIMEOUT_MS = 10_000;
 
-/**
- * A host can hide a revocation behind an older list, but it cannot invent one. So ask them all.
- * @returns a warning if a host reports that another certificate with the same key was revoked.
- */
+/** A host can hide a revocation behind an older list, but it cannot invent one. So ask them all. */
 export async function checkLists(
   ca: ConfirmedCa,
   hosts: readonly HostClient[],
   leaf: SignedCertificate,
-): Promise<readonly string[]> {
+): Promise<void> {
   const seen: ListContent[] = [];
-  let isKeyRevoked = false;
   const fetchLists = async (host: HostClient): Promise<true> => {
     const call = { path: { key: ca.key.keyId }, timeoutMs: LIST_TIMEOUT_MS };
-    const { newest, unmerged, revokedKeys } = await host.unchecked('GET /v1/ca/{key}/lists', call);
+    const { newest, unmerged } = await host.unchecked('GET /v1/ca/{key}/lists', call);
     const lists = [newest, ...unmerged.slice(0, CA_LIMITS.storedLists)].flatMap(
       (text) => readList(ca.format, Buffer.from(String(text), 'base64')) ?? [],
     );
     seen.push(...lists);
-    isKeyRevoked ||= hasRevokedKey(ca, leaf.encoded, revokedKeys);
     if (lists.some(({ isManaged, until }) => isManaged && until > Date.now())) return true;
     throw new BzzzError(
       'NO_QUORUM',
@@ -46,5 +40,4 @@ export async function checkLists(
   await Promise.allSettled([quorum, ...(hosts.length > 1 ? hosts.map(fetchLists) : [])]);
   checkRenewable(leaf, seen, Date.now());
   await quorum;
-  return isKeyRevoked ? [REVOKED_KEY_WARNING] : [];
 }

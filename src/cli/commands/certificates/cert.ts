@@ -162,7 +162,7 @@ export function addCertificates(program: Command, act: Act): void {
     )
     .option(
       '--reason <reason>',
-      'superseded, cessationOfOperation or affiliationChanged lets ACME certify the key again; keyCompromise does not',
+      'superseded, cessationOfOperation or affiliationChanged lets the CA certify the key again; keyCompromise does not',
     )
     .option('--crl <file>', 'Revocation list to update; required for an unmanaged key')
     .option('--create', 'Create the file, with any revocations that the cluster knows')

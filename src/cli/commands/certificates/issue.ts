@@ -20,7 +20,6 @@ import { type Draft, draftLeaf, fullChain, leafSummary } from '../../../ca/x509/
 import { ignoredParts } from '../../../ca/x509/request-contents.ts';
 import { crlUrlOf } from '../../../ca/x509/templates.ts';
 import { storedPath, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
-import { revokedKeyWarnings } from '../../../client/certificates/revoked-key.ts';
 import { encodeCertificate, readCertificate } from '../../../formats/x509-cert.ts';
 import { signatureAlgorithm } from '../../../formats/x509-key.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -112,11 +111,7 @@ async function managedDraft(
           await findAuthority(context, options, 'keyCertSign', signer),
           draft.certificate,
         );
-  const warnings = new Set([
-    ...draft.warnings,
-    ...chain.warnings,
-    ...(await revokedKeyWarnings(ca, draft.message)),
-  ]);
+  const warnings = new Set([...draft.warnings, ...chain.warnings]);
   return { ...draft, intermediates: chain.intermediates, warnings: [...warnings] };
 }
 

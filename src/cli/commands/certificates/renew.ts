@@ -101,10 +101,9 @@ async function renewLocked(
     warnings,
   });
   let ca: ManagedCa;
-  let revoked: readonly string[];
   try {
     ca = await findIssuer(context, file, leaf, options);
-    revoked = await checkLists(ca, await allHosts(context), leaf);
+    await checkLists(ca, await allHosts(context), leaf);
   } catch (thrown) {
     const error = toBzzzError(thrown);
     const isOutage = isUnavailable(error) || error.code === 'NO_QUORUM' || error.code === 'TIMEOUT';
@@ -118,7 +117,7 @@ async function renewLocked(
   const clocks = clockWarnings(ca.client, draft.certificate);
   const signed = await signInTime(context, draft.certificate, clocks, () => ca.sign(draft.message));
   await write(update(signed, draft.intermediates));
-  const warnings = [...draft.warnings, ...revoked, ...clocks, ...unrecorded];
+  const warnings = [...draft.warnings, ...clocks, ...unrecorded];
   return { ...draft, warnings, renewed: true };
 }
 

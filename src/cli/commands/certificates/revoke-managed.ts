@@ -162,9 +162,9 @@ async function revokeManaged(
       details: { revoked, disputed: disputed.map(({ serial }) => serial), warnings },
     });
   }
-  if (reason === undefined && added.length > 0 && ca.key.ca.kind === 'x509' && ca.key.ca.url)
+  if (reason === undefined && added.length > 0 && ca.format.x509)
     context.inform(
-      'give each server a new private key: ACME refuses the old one only until its revoked certificate expires',
+      'give each server a new private key: the CA refuses the old one only until its revoked certificate expires',
     );
   const facts = {
     ca: ca.key.name,
