@@ -76,6 +76,20 @@ it("lists another holder's unsigned rows as possibly issued, in pages", async ()
   expect([names.sort(), second.next]).toEqual([['a.lab', 'b.lab'], null]);
 });
 
+it('fails a listing that may lack certificates', async () => {
+  const { node } = world.target;
+  const authority = await node.authorities.get(node.party.key('kept').keyId as KeyId);
+  const search = authority.search.bind(authority);
+  vi.spyOn(authority, 'search').mockImplementationOnce(async (request) => ({
+    ...(await search(request)),
+    isComplete: false,
+  }));
+  expect(await cli('cert ls --ca kept')).toMatchObject({
+    code: 5,
+    stdout: expect.stringContaining('a.lab'),
+  });
+});
+
 it('creates no CA that this host could not finish', async () => {
   const request = { ...STAFF, name: 'far', participants: ['honest', 'mallory'] };
   await expect(init(request)).rejects.toThrow('must be created on a holder');

@@ -3,7 +3,7 @@
  * @module
  */
 import { callerText } from '../../../base/caller-text.ts';
-import { BzzzError } from '../../../base/errors.ts';
+import { BzzzError, ERRORS } from '../../../base/errors.ts';
 import type { AuthorityView, CertificateEntry } from '../../../ca/api-schemas.ts';
 import type { Filter } from '../../../ca/service/messages.ts';
 import { isSshSerial } from '../../../ca/ssh/list.ts';
@@ -96,7 +96,8 @@ function filterOf({ name, user, expiring, all }: ListOptions): Filter {
   return { name, user, expiresBefore, expiresAfter: all ? undefined : now };
 }
 
-export async function list(context: Context, options: ListOptions): Promise<void> {
+/** @returns the exit code. */
+export async function list(context: Context, options: ListOptions): Promise<number> {
   const filter = filterOf(options);
   const client = await context.client({ waitForStart: true });
   const { ca, expiring, name, user, serial: typed, all } = options;
@@ -104,7 +105,8 @@ export async function list(context: Context, options: ListOptions): Promise<void
   if ((ca ?? expiring ?? name ?? user ?? typed ?? all) === undefined) {
     const ids = (): readonly string[] => cas.map(({ keyId }) => keyId);
     context.result(cas, () => casText(context, cas), ids);
-    return context.inform('to list certificates, add --ca NAME or --all');
+    context.inform('to list certificates, add --ca NAME or --all');
+    return 0;
   }
   const searched = cas.filter((one) => typed === undefined || serialFor(one, typed));
   if (searched.length === 0 && cas.length > 0) {
@@ -141,4 +143,5 @@ export async function list(context: Context, options: ListOptions): Promise<void
     () => certificates.map((row) => row.serial),
   );
   context.warn(warnings);
+  return isComplete ? 0 : ERRORS.NO_QUORUM.exit;
 }

@@ -27,8 +27,8 @@ Besides \`valid\`, \`expired\` and \`revoked\`, a row can be:
 
 A revocation that would expire before its certificate does not count.
 
-The command names holders that did not respond. If certificates may be missing, it warns and
-sets \`isComplete\` to false, but exits with 0.`;
+The command names holders that did not respond. If certificates may be missing, it sets
+\`isComplete\` to false, and exits with 5.`;
 
 const SSH_NOTES = `
 By default, the certificate has those of ssh-keygen's five permit- extensions that the rules
