@@ -246,6 +246,14 @@ describe.skipIf(lacksSsh())('cert ssh', () => {
     expect(signings()).toBe(0);
   });
 
+  it('ends the certificate when the user expires', async () => {
+    const { issue, hosts } = await setUp();
+    const expires = Math.floor(Date.now() / 1_000) * 1_000 + 600_000;
+    for (const host of hosts) host.users = [user('ada', { may: ['sign:staff'], expires })];
+    const { stdout } = await issue('--public-key', '-', '--json');
+    expect(Date.parse(JSON.parse(stdout).expires)).toBe(expires);
+  });
+
   it('takes no forced command from one lying host', async () => {
     const { issue, a } = await setUp();
     a.users = [user('ada', { allow: [['staff', 'ssh-cert:command=reboot']] })];

@@ -36,6 +36,8 @@ export interface SshRequest {
   readonly random: Uint8Array;
   readonly principals?: readonly string[] | undefined;
   readonly ttlMs?: number | undefined;
+  /** When the user expires, which shortens the default lifetime of a user certificate. */
+  readonly userExpiresMs?: number | undefined;
   readonly extensions?: readonly string[] | undefined;
   readonly command?: string | undefined;
   readonly source?: readonly string[] | undefined;
@@ -68,7 +70,7 @@ export function sshMessage(
   request: SshRequest,
   rules: readonly FormatRule[] = [],
 ): Uint8Array {
-  const { identity, kind, wallMs } = request;
+  const { identity, kind, wallMs, userExpiresMs = Infinity } = request;
   const [key, random] = [new SshReader(request.publicKey), new SshReader(request.random)];
   const keyType = key.text();
   const [type, layout] = [...CERTIFICATE_TYPES].find(([, one]) => one.type === keyType) ?? [];
@@ -76,7 +78,7 @@ export function sshMessage(
   const permitted = kind === 'host' ? [] : (allowed(rules, 'extension') ?? EXTENSIONS);
   const {
     principals = allowed(rules, 'principal') ?? [identity],
-    ttlMs = longestMs(rules),
+    ttlMs = Math.min(longestMs(rules), kind === 'user' ? userExpiresMs - wallMs : Infinity),
     extensions = EXTENSIONS.filter((name) => permitted.includes(name)),
     command = allowed(rules, 'command')?.[0],
     source = allowed(rules, 'source'),

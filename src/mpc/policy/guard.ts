@@ -33,12 +33,14 @@ import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { isoTime } from '../../base/iso-time.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
 import { refusalHint } from '../request-errors.ts';
 import { optionFields } from '../signing-options.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import { isUnattended } from './authority.ts';
+import { textsOf } from './formats/limit.ts';
 import { parseRule } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
 import type { SigningRequest } from './request.ts';
@@ -202,6 +204,7 @@ function checkPermission(
   }
   // A new action must get its own permission check, or this line does not compile.
   operation.action satisfies 'sign';
+  if (key.ca !== undefined) checkOutlived(user, key, operation.content);
   const rules = signingRulesOf(list, user, keyId);
   if (rules.length === 0) {
     if (isOwner || mayUseKey(list, user, { scope: 'sign', keyId })) return;
@@ -214,6 +217,18 @@ function checkPermission(
       key,
       `user ${name} may not sign this message with key ${key.name}: ${why}`,
     );
+}
+
+/** Nothing revokes certificates when a user expires, so those that log in must expire first. */
+function checkOutlived({ name, expires }: User, key: KeyInfo, content?: SigningRequest): void {
+  if (expires === undefined || content === undefined) return;
+  const { kind, authority, purposes, until } = content.parsed().fields;
+  const usages = textsOf(purposes);
+  const isForClients = usages.length === 0 || usages.includes('client') || usages.includes('any');
+  const logsIn = kind === 'user' || (authority === 'none' && isForClients);
+  if (!logsIn || Date.parse(String(until)) <= expires) return;
+  const message = `user ${name} expires at ${isoTime(expires)}, before this client certificate; shorten the certificate's lifetime, or extend the user's`;
+  throw userRefusal('user', key, message);
 }
 
 /** Checks a limited permission. The key's own rules apply in addition. */

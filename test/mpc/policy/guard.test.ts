@@ -5,11 +5,14 @@ import type { User } from '../../../src/access/types.ts';
 import { StatementVerifier } from '../../../src/access/verifier.ts';
 import type { KeyId, PeerId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import { RANDOM_BYTES, sshMessage } from '../../../src/ca/ssh/template.ts';
 import { ageIdentity } from '../../../src/formats/age-key.ts';
+import { sshKeyBlob } from '../../../src/formats/ssh-key.ts';
 import { authorize, type KeyRequest, type Operation } from '../../../src/mpc/policy/guard.ts';
 import { hashRequest } from '../../../src/mpc/policy/request.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
+import { testCa } from '../../ca/support.ts';
 import { key as wallet } from '../../formats/ethereum-requests.ts';
 import { SIGNED } from '../../formats/vectors/vectors.ts';
 import { testSigner } from '../../support/world.ts';
@@ -114,6 +117,26 @@ describe('a reported user', () => {
     expect(attempt(dev)).toThrow('do not allow format raw');
     expect(attempt({ allow: [['release', 'raw']] }, { action: 'sign' })).toThrow('too large');
     expect(attempt({ allow: [['release', 'raw:future=1']] })).toThrow('unknown limit');
+  });
+
+  it('gets no client certificate from a managed CA that outlasts the user', () => {
+    const key = { ...open, ca: { kind: 'ssh' } } as KeyInfo;
+    const request = (bytes: Uint8Array, expires: number) => () => {
+      const users = listWith({ may: ['sign:release'], expires });
+      return authorize(users, { ...plain, key, operation: signing(bytes) }, now);
+    };
+    const forPurposes = (...purposes: string[]) => testCa().leaf('wiki.lab', { purposes });
+    const ssh = (kind: 'user' | 'host') =>
+      sshMessage(open.groupKey, {
+        ...{ kind, identity: 'dev', wallMs: now, random: new Uint8Array(RANDOM_BYTES) },
+        publicKey: sshKeyBlob(keyOf('dev').publicKey),
+      });
+    for (const bytes of [ssh('user'), leafCertificate(), forPurposes('server', 'client')]) {
+      expect(request(bytes, now + MINUTE)).toThrow('before this client certificate');
+      expect(request(bytes, now + 100 * DAY)).not.toThrow();
+    }
+    for (const bytes of [ssh('host'), forPurposes('server')])
+      expect(request(bytes, now + MINUTE)).not.toThrow();
   });
 
   it("is bound by its own rules and labels, even as the key's owner", () => {

@@ -79,7 +79,7 @@ async function existingKey(context: Context, path: string, out: string | undefin
   return { publicKey, file: file === '-' ? undefined : file };
 }
 
-/** Returns the certificate's identity, and the rules that limit the user's permission. */
+/** Returns the certificate's identity, and the user's expiry and rules. */
 async function requester(context: Context, { client, key }: ManagedCa) {
   // One lying host could otherwise add a forced command, which the user's next login would run.
   const { user } = await quorumRead(
@@ -91,6 +91,7 @@ async function requester(context: Context, { client, key }: ManagedCa) {
   const limited = user === null || user.may.includes(`sign:${key.name}`) ? [] : user.allow;
   return {
     identity: user?.name ?? userHeaders(context.io.env)[USER_HEADER] ?? 'operator',
+    userExpiresMs: user?.expiresAt ? Date.parse(user.expiresAt) : undefined,
     rules: limited
       .filter((text) => text.startsWith(prefix))
       .map((text) => parseRule(text.slice(prefix.length))),
@@ -109,10 +110,11 @@ export async function issueSsh(context: Context, name: string, options: SshOptio
       hint: 'create one with `bzzz cert init NAME --principals deploy --max 8h`, or convert a key with `bzzz cert adopt KEY`',
     });
   }
-  const { identity, rules } = await requester(context, ca);
+  const { identity, userExpiresMs, rules } = await requester(context, ca);
   const { message, fields } = allowedSshMessage(ca.key, rules, {
     ...wanted,
     identity,
+    userExpiresMs,
     publicKey: subject.publicKey,
     wallMs: Date.now(),
     random: randomBytes(RANDOM_BYTES),
