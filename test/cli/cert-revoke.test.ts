@@ -14,6 +14,8 @@ import { formatOf } from '../../src/ca/key/format.ts';
 import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList, nextListTime, readList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
+import { validityFrom } from '../../src/ca/x509/fields.ts';
+import { rootMessage } from '../../src/ca/x509/templates.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
 import {
   type RevokeFlags,
@@ -36,7 +38,8 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, 
   const lab = new Lab({ key, sign: ca.sign, formatOf, startMs: Date.now() - agoMs });
   const [a, b, c] = lab.hosts;
   for (const host of lab.hosts) await lab.start(host);
-  if (kind === 'x509') await a.ca.importChain([ca.root(lab.now)]);
+  const root = rootMessage({ ...ca.key, isAdopted: false }, validityFrom(lab.now, 3_650 * DAY_MS));
+  if (kind === 'x509') await a.ca.importChain([ca.signed(root)]);
   await lab.advance(30_000);
   const home = mkdtempSync(join(tmpdir(), 'bzzz-revoke-'));
   onTestFinished(() => rmSync(home, { recursive: true }));

@@ -6,13 +6,14 @@ import { StatementVerifier } from '../../../src/access/verifier.ts';
 import type { KeyId, PeerId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { RANDOM_BYTES, sshMessage } from '../../../src/ca/ssh/template.ts';
+import { leafExtensions } from '../../../src/ca/x509/fields.ts';
 import { ageIdentity } from '../../../src/formats/age-key.ts';
 import { sshKeyBlob } from '../../../src/formats/ssh-key.ts';
 import { authorize, type KeyRequest, type Operation } from '../../../src/mpc/policy/guard.ts';
 import { hashRequest } from '../../../src/mpc/policy/request.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
-import { testCa } from '../../ca/support.ts';
+import { testKey } from '../../ca/support.ts';
 import { key as wallet } from '../../formats/ethereum-requests.ts';
 import { SIGNED } from '../../formats/vectors/vectors.ts';
 import { testSigner } from '../../support/world.ts';
@@ -125,7 +126,8 @@ describe('a reported user', () => {
       const users = listWith({ may: ['sign:release'], expires });
       return authorize(users, { ...plain, key, operation: signing(bytes) }, now);
     };
-    const forPurposes = (...purposes: string[]) => testCa().leaf('wiki.lab', { purposes });
+    const content = { subject: encodeName([['CN', 'wiki.lab']]), publicKey: testKey().publicKey, names: [] };
+    const forPurposes = (...purposes: string[]) => leafCertificate({ extensions: [...leafExtensions({ ...content, purposes })] });
     const ssh = (kind: 'user' | 'host') =>
       sshMessage(open.groupKey, {
         ...{ kind, identity: 'dev', wallMs: now, random: new Uint8Array(RANDOM_BYTES) },
