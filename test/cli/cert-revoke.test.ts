@@ -15,8 +15,8 @@ import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList, nextListTime, readList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
 import { validityFrom } from '../../src/ca/x509/fields.ts';
-import { rootMessage } from '../../src/ca/x509/templates.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
+import { rootMessage } from '../../src/ca/x509/templates.ts';
 import {
   type RevokeFlags,
   revokeCommand,

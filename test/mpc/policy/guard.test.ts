@@ -126,8 +126,13 @@ describe('a reported user', () => {
       const users = listWith({ may: ['sign:release'], expires });
       return authorize(users, { ...plain, key, operation: signing(bytes) }, now);
     };
-    const content = { subject: encodeName([['CN', 'wiki.lab']]), publicKey: testKey().publicKey, names: [] };
-    const forPurposes = (...purposes: string[]) => leafCertificate({ extensions: [...leafExtensions({ ...content, purposes })] });
+    const content = {
+      subject: encodeName([['CN', 'wiki.lab']]),
+      publicKey: testKey().publicKey,
+      names: [],
+    };
+    const forPurposes = (...purposes: string[]) =>
+      leafCertificate({ extensions: [...leafExtensions({ ...content, purposes })] });
     const ssh = (kind: 'user' | 'host') =>
       sshMessage(open.groupKey, {
         ...{ kind, identity: 'dev', wallMs: now, random: new Uint8Array(RANDOM_BYTES) },

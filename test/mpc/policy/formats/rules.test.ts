@@ -244,7 +244,11 @@ describe('rule syntax', () => {
   it.each([
     ['ssh-key', 'unknown format "ssh-key"', 'valid formats are ssh, ssh-login'],
     ['', 'unknown format ""', 'valid formats are'],
-    ['ssh-cert:principle=root', 'unknown limit "principle" for ssh-cert', 'kind, principal, name, max'],
+    [
+      'ssh-cert:principle=root',
+      'unknown limit "principle" for ssh-cert',
+      'kind, principal, name, max',
+    ],
     ['ssh-cert:max=8', 'invalid limit "max=8"', 'a duration such as 8h or 30d'],
     ['ssh-cert:max=0h', 'invalid limit "max=0h"', 'a duration'],
     ['ssh-cert:max', 'invalid limit "max"', 'must be written as NAME=VALUE'],
