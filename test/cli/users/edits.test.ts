@@ -226,6 +226,9 @@ describe('applying a file', () => {
     const { ada, users } = lab();
     const file = { ...(await exported(plus(FIRST, user('cy')))), serial: 1 };
     await ada.run(addUser(user('di')));
+    await expect(ada.run(applyFile(file, { isUnconfirmed: true }))).rejects.toThrow(
+      'later changes',
+    );
     await ada.run(applyFile(file));
     expect(ada.reviewed[1]?.warnings.join()).toContain('user di was added after');
     expect([(await ada.run(applyFile(file))).status, users()]).toEqual([

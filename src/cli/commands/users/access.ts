@@ -185,7 +185,10 @@ async function apply(context: Context, path: string, options: ApplyFlags): Promi
   const login = await requireLogin(context);
   const { clusterId } = login.link;
   if (parsed !== undefined) checkCluster(parsed, clusterId);
-  const edit = parsed ? applyFile(parsed, options) : cosign(parseChange(text, clusterId, file));
+  const isUnconfirmed = !options.yes && !options.dryRun && (context.json || !context.interactive);
+  const edit = parsed
+    ? applyFile(parsed, { ...options, isUnconfirmed })
+    : cosign(parseChange(text, clusterId, file));
   return runChange(context, login, edit, { ...options, asks: !options.yes, leavers: (all) => all });
 }
 

@@ -177,11 +177,13 @@ export interface ApplyOptions {
   readonly merge?: boolean;
   /** The users who may get back what was withdrawn from them. */
   readonly restore?: readonly string[];
+  /** Set if there is neither a prompt nor `--yes`. */
+  readonly isUnconfirmed?: boolean;
 }
 
 /** Makes the list equal to a YAML file. */
 export const applyFile =
-  ({ serial, draft }: ListFile, { merge, restore = [] }: ApplyOptions = {}): Edit =>
+  ({ serial, draft }: ListFile, { merge, restore = [], isUnconfirmed }: ApplyOptions = {}): Edit =>
   async (found, deps) => {
     const { base, branches } = found;
     const proposal = await proposalOf(found, deps, draft, merge ? branches : [base]);
@@ -200,7 +202,14 @@ export const applyFile =
             `the quorum was raised to ${quorum} after the file was exported, and will be lowered to ${draft.quorum}`,
           ]
         : [];
-    return { ...proposal, warnings: [...proposal.warnings, ...restored, ...dropped, ...lowered] };
+    const lost = [...dropped, ...lowered];
+    if (isUnconfirmed && lost.length > 0) {
+      throw new BzzzError('CONFLICT', 'the file would undo later changes', {
+        why: lost.join('; '),
+        hint: 'export the list again, or add --yes if that is intended',
+      });
+    }
+    return { ...proposal, warnings: [...proposal.warnings, ...restored, ...lost] };
   };
 
 /**
