@@ -235,14 +235,14 @@ it('signs no list for an adopted CA until its earlier lists and its chain are up
   const key = { isAdopted: true, longestLifetimeMs: undefined };
   const lab = await Lab.open({ key, formatOf: () => ({ ...TOY_FORMAT, x509 }) });
   const [a, b] = lab.hosts;
-  await expect(lab.run(lab.revoke(b, ['0b']))).rejects.toThrow('is unfinished');
+  await expect(lab.run(lab.revoke(b, ['1b']))).rejects.toThrow('is unfinished');
   expect(lab.hosts.flatMap(({ lists }) => lists.lists)).toEqual([]);
-  const earlier = nextList(a.lists, lab.key, lab.now - 2 * DAY_MS, ['0a']);
+  const earlier = nextList(a.lists, lab.key, lab.now - 2 * DAY_MS, ['1a']);
   await a.ca.importList(toySigned(TOY_FORMAT.listMessage(earlier)));
   await a.ca.importChain([Uint8Array.of(1)]);
   await lab.advance(MINUTE_MS);
   expect(b.lists.newest?.from).toBeGreaterThan(earlier.from);
-  expect([...b.lists.newest!.entries.keys()]).toEqual(['0a']);
+  expect([...b.lists.newest!.entries.keys()]).toEqual(['1a']);
 });
 
 it('keeps and replicates the CA certificate that expires last', async () => {
