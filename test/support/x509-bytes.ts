@@ -40,6 +40,12 @@ export const extension = (id: string, value: Uint8Array): Extension => ({
   value,
 });
 
+/** The extended key usage of a TLS server. */
+export const FOR_SERVERS = extension(
+  EXTENSION.extendedKeyUsage,
+  der(TAG.sequence, derOid('1.3.6.1.5.5.7.3.1')),
+);
+
 /** @param names the tag and the content of each subject alternative name. */
 export const altNames = (
   ...names: readonly (readonly [number, string | Uint8Array])[]

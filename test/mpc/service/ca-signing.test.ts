@@ -8,14 +8,15 @@ import { CA_CONFLICTS } from '../../../src/mpc/policy/authority.ts';
 import { checkSignRequest, planSignature } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import type { SignCall } from '../../../src/mpc/protocols/sign/sign-large.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
-import { encodeName, leafCertificate } from '../../support/x509-bytes.ts';
+import { encodeName, FOR_SERVERS, leafCertificate } from '../../support/x509-bytes.ts';
 import { ACME_RULE, authorityOf, ca, claimOf, MANUAL_RULE, start } from './ca-fixture.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { eventsOf, refusedBy } from './decryption-fixture.ts';
 import { converged, entryAt, key } from './key-fixture.ts';
 import { propose, running, signedFor } from './users-fixture.ts';
 
-const leaf = (name: string) => leafCertificate({ subject: encodeName([['CN', name]]) });
+const leaf = (name: string) =>
+  leafCertificate({ subject: encodeName([['CN', name]]), extensions: [FOR_SERVERS] });
 const MANUAL = { key, message: leaf('wiki.lab'), fresh: false, timeoutMs: 10_000 };
 const ACME = { message: leaf('db.lab'), claim: claimOf({ kind: 'acme', account: 'thumbprint' }) };
 const MAINTENANCE = { message: Buffer.from('a list'), claim: claimOf({ kind: 'maintenance' }) };

@@ -13,7 +13,13 @@ import { signMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { login, userCertificate } from '../../support/ssh-bytes.ts';
-import { altNames, encodeName, extension, leafCertificate } from '../../support/x509-bytes.ts';
+import {
+  altNames,
+  encodeName,
+  extension,
+  FOR_SERVERS,
+  leafCertificate,
+} from '../../support/x509-bytes.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
 const HOUR = 3_600;
@@ -113,7 +119,7 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
     await until('both keys everywhere', () =>
       cluster.nodes.every(({ party }) => party.keyCount === 2),
     );
-    await sign(cluster.node(0), 'tls', leafCertificate());
+    await sign(cluster.node(0), 'tls', leafCertificate({ extensions: [FOR_SERVERS] }));
     const { publicKey } = generateKeyPairSync('rsa', { modulusLength: 512 });
     const crlIssuer = Buffer.from('30083006a204a4023000', 'hex');
     for (const [reason, changes] of Object.entries({
