@@ -9,7 +9,9 @@
  *   contradict them (invariants E3 and E8 in src/INVARIANTS.md). No other host can
  *   reconstruct them. Once the node has been demoted and restarted, it can safely be promoted
  *   again.
- * - The node is a learner until it has copied the stored files from the other members.
+ * - The node is a learner until it has copied the stored files from members whose roster is no newer
+ *   than its own. A learner is never promoted, so a promotion that it receives until then is older
+ *   than the restore, and makes it abstain too.
  *
  * Backing up the votes would not help, because the backup would still lack the later ones. Starting
  * in a much higher term would prevent conflicting votes, but not conflicting acceptances.
@@ -20,7 +22,7 @@ import { z } from 'zod';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, type ErrorCode, errorText } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
-import type { KeyValue, Logger } from '../base/ports.ts';
+import type { Cancel, KeyValue, Logger } from '../base/ports.ts';
 import type { RestoreStage } from '../net/announcement.ts';
 import { storedChain } from '../roster/rollback.ts';
 import type { RosterService } from '../roster/service.ts';
@@ -55,29 +57,75 @@ export const markRestored = (node: KeyValue, createdAtMs: number): Promise<void>
 export const mustAbstain = (voters: readonly string[], self: string): boolean =>
   voters.length > 1 && voters.includes(self);
 
-/** The abstention of a restored voter. It lasts until the first restart after its demotion. */
+interface RestoredDeps {
+  /** The store's `node` namespace. */
+  readonly store: KeyValue;
+  readonly roster: RosterService;
+  readonly log: Logger;
+}
+
+/** Decides whether a restored node votes. An abstention lasts until a restart after the demotion. */
 export class Abstention {
-  readonly #self: string;
-  #stage: RestoreStage = 'voter';
+  readonly #deps: RestoredDeps;
+  readonly #createdAtMs: number;
+  readonly #stop: Cancel;
+  #stage: RestoreStage | undefined;
   #listener: () => void = () => {};
 
-  constructor(self: string) {
-    this.#self = self;
+  constructor(createdAtMs: number, deps: RestoredDeps) {
+    this.#deps = deps;
+    this.#createdAtMs = createdAtMs;
+    this.#stop = deps.roster.onChange(() => this.#check());
+    this.#check();
   }
 
-  get stage(): RestoreStage {
+  /** Undefined while the node has no reason to abstain. */
+  get stage(): RestoreStage | undefined {
     return this.#stage;
   }
 
-  /** Records the demotion. The node may vote again after its next restart. */
-  demoted(): void {
-    this.#stage = 'demoted';
-    this.#listener();
+  /** Sets the single listener for `stage`. It runs before the election sees the changed roster. */
+  onChange(listener: () => void): void {
+    this.#listener = listener;
   }
 
-  /** Sets the single listener for the demotion. */
-  onDemoted(listener: () => void): void {
-    this.#listener = listener;
+  /** Call this once the node is no learner. Any later promotion is then newer than the restore. */
+  caughtUp(): void {
+    if (this.#stage === undefined) void this.#deleteMarker();
+  }
+
+  #check(): void {
+    const { roster, log } = this.#deps;
+    // A pending rollback has no voters, but it can be canceled, so it is no demotion.
+    const isVoter = mustAbstain(storedChain(roster.chain).view.voters, roster.self);
+    if (isVoter && this.#stage === undefined) {
+      this.#stage = 'voter';
+      this.#listener();
+      log.warn(
+        { from: new Date(this.#createdAtMs).toISOString(), hint: this.#remedy },
+        'this host was salvaged or restored from a backup; voting is disabled until it has been demoted',
+      );
+    } else if (!isVoter && this.#stage === 'voter') {
+      void this.#deleteMarker().then(() => {
+        this.#stage = 'demoted';
+        this.#listener();
+        log.info({}, 'this host was demoted; it can become a voter again after a restart');
+      });
+    }
+  }
+
+  /** A failed write is safe: the next start decides again. */
+  async #deleteMarker(): Promise<void> {
+    const { store, log } = this.#deps;
+    this.#stop();
+    try {
+      await store.del(MARKER, { sync: true, retry: true });
+    } catch (error) {
+      log.error(
+        { error: errorText(error), hint: CHECK_DISK },
+        'failed to delete the restore marker',
+      );
+    }
   }
 
   /** Why this host does not take part in elections, as `bzzz health` shows it. */
@@ -93,61 +141,13 @@ export class Abstention {
 
   get #remedy(): string {
     if (this.#stage === 'demoted') return 'restart the daemon to re-enable voting';
-    const demote = `\`bzzz roster demote ${this.#self}\``;
+    const demote = `\`bzzz roster demote ${this.#deps.roster.self}\``;
     return `run ${demote} on two hosts, then restart this daemon (if all voters were restored, see docs/how-to/recover.md)`;
   }
 }
 
-interface RestoredDeps {
-  /** The store's `node` namespace. */
-  readonly store: KeyValue;
-  readonly roster: RosterService;
-  readonly log: Logger;
-}
-
-/**
- * Reads the restore marker, and deletes it as soon as the node is not a voter.
- * @returns the abstention for this run, or undefined if the node may vote.
- */
-export async function loadAbstention({
-  store,
-  roster,
-  log,
-}: RestoredDeps): Promise<Abstention | undefined> {
-  const bytes = await store.get(MARKER);
-  if (bytes === undefined) return undefined;
-  const { createdAtMs } = decode('restore marker', schema, bytes, 64);
-  const forget = (): Promise<void> => store.del(MARKER, { sync: true, retry: true });
-  // A pending rollback has no voters, but it can be canceled, so it is no demotion.
-  const voters = (): readonly string[] => storedChain(roster.chain).view.voters;
-  if (!mustAbstain(voters(), roster.self)) {
-    await forget();
-    return undefined;
-  }
-  const abstention = new Abstention(roster.self);
-  const from = new Date(createdAtMs).toISOString();
-  log.warn(
-    {
-      from,
-      hint: 'demote this host by running `bzzz roster demote HOST` on two hosts, then restart this daemon',
-    },
-    'this host was salvaged or restored from a backup; voting is disabled until it has been demoted',
-  );
-  const stop = roster.onChange(() => {
-    if (mustAbstain(voters(), roster.self)) return;
-    stop();
-    // A failed write does not matter here: the next start sees the demotion, and deletes the marker.
-    void forget()
-      .catch((error: unknown) =>
-        log.error(
-          { error: errorText(error), hint: CHECK_DISK },
-          'failed to delete the restore marker',
-        ),
-      )
-      .then(() => {
-        abstention.demoted();
-        log.info({}, 'this host was demoted; it can become a voter again after a restart');
-      });
-  });
-  return abstention;
+/** Reads the restore marker. @returns undefined if there is none. */
+export async function loadAbstention(deps: RestoredDeps): Promise<Abstention | undefined> {
+  const bytes = await deps.store.get(MARKER);
+  return bytes && new Abstention(decode('restore marker', schema, bytes, 64).createdAtMs, deps);
 }

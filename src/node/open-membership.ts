@@ -38,7 +38,7 @@ export async function openMembership(run: Run, given: NodeFiles): Promise<LocalC
     roster,
     log: logOf('roster'),
   });
-  const isElecting = config.electionEnabled && abstention === undefined;
+  const isElecting = config.electionEnabled && abstention?.stage === undefined;
   const invitations = new InvitationStore({
     store: store.root.sub('invitations'),
     roster,

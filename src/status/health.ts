@@ -153,7 +153,7 @@ export function electionHealth({
   roster,
   abstention,
 }: Pick<Node, 'leadership' | 'roster' | 'abstention'>): Finding {
-  if (abstention !== undefined) return degraded(abstention.reason);
+  if (abstention?.stage !== undefined) return degraded(abstention.reason);
   if (!leadership.isEnabled) {
     const alone = roster.view.voters.length === 1;
     return alone ? HEALTHY : degraded('elections are disabled, so the roster cannot change');

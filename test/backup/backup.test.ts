@@ -269,7 +269,7 @@ describe('a restored voter', () => {
     const demote = `run \`bzzz roster demote ${self}\` on two hosts, then restart this daemon`;
     expect(abstention?.stage).toBe('voter');
     const stages: unknown[] = [];
-    abstention?.onDemoted(() => stages.push(abstention.stage));
+    abstention?.onChange(() => stages.push(abstention.stage));
     expect(abstention?.error('NO_LEADER')).toMatchObject({
       code: 'NO_LEADER',
       hint: expect.stringContaining(demote),
@@ -286,12 +286,25 @@ describe('a restored voter', () => {
     expect(hint).not.toContain('demote');
   });
 
-  it('does not abstain if it is the only voter or not a voter', async () => {
+  it('does not abstain if it becomes one of several voters after it has caught up', async () => {
     for (const voters of [[self], [other]]) {
-      const { store, look } = setup(voters);
+      const { store, look, change } = setup(voters);
       await markRestored(store, 0);
+      const abstention = await look();
+      abstention?.caughtUp();
+      change([self, other]);
+      expect(abstention?.stage).toBeUndefined();
       expect(await look()).toBeUndefined();
-      expect(await store.get('restored')).toBeUndefined();
     }
+  });
+
+  it('E3: abstains if it learns of an earlier promotion, also after a restart', async () => {
+    const { store, look, change } = setup([other]);
+    await markRestored(store, 0);
+    await look();
+    const abstention = await look();
+    change([self, other]);
+    abstention?.caughtUp();
+    expect([abstention?.stage, (await look())?.stage]).toEqual(['voter', 'voter']);
   });
 });

@@ -114,16 +114,14 @@ async function trimRoster(kv: KeyValue, { self, genesis }: SalvagedHost): Promis
   const { chain } = await loadRoster(kv, {});
   const { voters, members } = chain.view;
   if (mustAbstain(voters, self)) return [];
-  // The lost entries may have changed the voters, and nothing would keep this host from voting.
+  // The lost entries may have changed the voters, and a sole voter does not wait to find out.
   if (next <= found) throw beyondRepair('the roster');
   if (voters.includes(self))
     return [
       'this host is the only voter in the salvaged roster; if the cluster has other voters, do not start it, but restore or replace it',
     ];
-  const demote = `if the other hosts list this host as a voter, it could vote twice; run \`bzzz roster demote ${self}\` on two hosts before you start it`;
-  if (members.has(self)) return [demote];
+  if (members.has(self)) return [];
   return [
-    demote,
     'the salvaged roster does not list this host; run `bzzz invite` on a voter, then `bzzz join INVITATION` here',
   ];
 }

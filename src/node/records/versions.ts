@@ -110,7 +110,7 @@ export interface VersionNetworkDeps extends Pick<MemberBackendsDeps, 'mayFallBac
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly refused: (by: PeerId, why: string) => void;
   /** Whether this host was restored from a backup and must not vote. */
-  readonly isRestored: boolean;
+  readonly mustAbstain: () => boolean;
   /** Returns the retention rule for the content of old versions. */
   readonly keep: () => RetentionRule;
   readonly blocks: Blocks;
@@ -154,7 +154,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     verifyAhead: verifyVersions,
     isObserver: (peer) =>
       (roster.view.members.get(peer) ?? roster.view.formerMembers.get(peer))?.role === 'observer',
-    mustAbstain: () => deps.isRestored,
+    mustAbstain: deps.mustAbstain,
     onRollback: (peer) => diskRollbacks.noticed(peer),
     isEnabled: (at) => {
       return (at === undefined ? mainBackend(choice.state) : choice.backendFor(at)) !== 'mock';

@@ -185,13 +185,26 @@ it('does not use a share whose lost rules one peer has supplied', { timeout: 60_
   });
 });
 
-it('warns a host that may have lost its promotion', async () => {
+it('does not vote after it has lost its promotion', { timeout: 60_000 }, async () => {
   copyDir(join(top, 'cellar'), paths.dir);
   await withStore(paths.db, async (root) => {
-    for await (const [key] of root.entries('roster!entry/', 'roster!entry/0000000002'))
-      await root.del(key);
+    const entries = await Array.fromAsync(root.entries('roster!entry/'));
+    await root.del(entries.at(-1)![0]);
   });
-  expect((await salvage()).warnings.join()).toContain('bzzz roster demote');
+  await salvage();
+  const peerDir = join(top, 'copy', 'founder');
+  copyDir(original, peerDir);
+  await withHost(peerDir, (peer) =>
+    withHost(
+      paths.dir,
+      async ({ node, peerId }) => {
+        await until('it has its promotion', () => node.roster.view.voters.includes(peerId));
+        expect(node.abstention?.stage).toBe('voter');
+        expect(node.leadership.failures()).toMatchObject([{ id: 'election-stopped' }]);
+      },
+      { BZZZ_DHT_BOOTSTRAP_NODES: peer.node.network.addresses().join(',') },
+    ),
+  );
 });
 
 it('starts after the salvage of truncated tables', { timeout: 120_000 }, async () => {

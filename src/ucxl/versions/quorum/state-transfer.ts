@@ -25,6 +25,7 @@ import {
   epochOf,
   GROUPS,
   type Group,
+  isAhead,
   isLearner,
   type LearnerProgress,
   type SyncStatus,
@@ -201,7 +202,11 @@ export class StateTransfer {
     for (const peer of this.#sources()) {
       if (GROUPS.every(isCovered)) break;
       try {
-        sources.set(peer, await this.#copyVersions(peer, epoch, signal));
+        const status = await this.#copyVersions(peer, epoch, signal);
+        // The missing entries may show that this host was a voter (backup/abstention.ts).
+        if (restored && isAhead(roster, status))
+          throw new BzzzError('BUSY', `${peer} has a newer roster than this host`);
+        sources.set(peer, status);
         // Contents that do not fit are read from other hosts. A full store must not block new voters.
         if (wasLearner) await this.#deps.fetcher.fetchAllFrom(peer, signal);
       } catch (thrown) {
