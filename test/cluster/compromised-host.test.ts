@@ -149,14 +149,14 @@ it('cannot admit hosts or remove the others', async () => {
 it('cannot control a new key through hosts of its own', async () => {
   const own = await proposeOwnHost();
   await until('attic is back', async () => !/offline/.test(await cellar.sh('bzzz roster')));
-  const create = `bzzz key create own --threshold 2 --participants attic,cellar,${own.peerId}`;
+  const create = `bzzz key create own --threshold 2 --participants attic,${own.peerId}`;
   await expectRefused(create, /NOT_A_MEMBER/);
   await machines.follow('laptop$ bzzz key create next');
   await untilHeldBy([attic, cellar, office], 'next');
 
   await machines.follow('cellar$ sudo bzzz roster approve PEER-ID');
   await untilSettled(machines);
-  await attic.sh(create);
+  await attic.sh(`bzzz recovery clear --yes lab && ${create}`);
   await expect.poll(() => keyOn(own, 'own')).toMatchObject({ status: 'active' });
 });
 

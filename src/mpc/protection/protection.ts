@@ -17,6 +17,7 @@ import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, KeyValueRow, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Secret } from '../../threshold/secret.ts';
+import type { Party } from '../types.ts';
 import { expiryOf, type IssuedPass, PASS_BYTES, passProof, passProofProblem } from './pass.ts';
 import { MAX_RECOVERY_LIST_BYTES, type RecoveryEntry } from './recovery-list.ts';
 import type { Sealer } from './seal.ts';
@@ -197,7 +198,24 @@ export class Protection {
     hosts: readonly PeerId[],
     nameOf: (peer: PeerId) => string = String,
   ): void {
-    const [missing] = this.isProtected(key) ? this.unlisted(hosts) : [];
+    if (this.isProtected(key)) this.#requireAll(hosts, nameOf);
+  }
+
+  /**
+   * Checks the holders of a new key. Without a line for each persistent one, the key would be
+   * unprotected, and snapshots would lack a share.
+   * @throws REFUSED_BY_POLICY if this host has a list, and it lacks one of them.
+   */
+  requireFirstHoldersListed(
+    parties: readonly Pick<Party, 'peerId' | 'role'>[],
+    nameOf: (peer: PeerId) => string = String,
+  ): void {
+    const persistent = parties.flatMap(({ peerId, role }) => (role === 'persistent' ? peerId : []));
+    if (this.#list.size > 0) this.#requireAll(persistent, nameOf);
+  }
+
+  #requireAll(hosts: readonly PeerId[], nameOf: (peer: PeerId) => string): void {
+    const [missing] = this.unlisted(hosts);
     if (missing === undefined) return;
     throw new BzzzError(
       'REFUSED_BY_POLICY',

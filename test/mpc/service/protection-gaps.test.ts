@@ -400,3 +400,14 @@ it('neither uses a key nor adopts an unproven state while the recovery list is l
   await cluster.boot(a);
   expect(a.party.historyWarnings()).toEqual([]);
 });
+
+it('creates no key with a persistent holder that a list lacks', async () => {
+  const { a, b, c, cluster } = await start(3, { suite: 'ed25519' });
+  const request = { name: 'new', suite: 'ed25519', threshold: 2, participants: idsOf([a, c]) };
+  await protect([a, b]);
+  // The host with the list refuses, both as the proposer and as a holder.
+  for (const { party } of [a, c])
+    await expect(party.createKey(request, forever())).rejects.toThrow(/not on the recovery list/);
+  await protect(cluster.nodes);
+  await a.party.createKey(request, forever());
+});

@@ -85,6 +85,7 @@ export async function runKeygen(
   else if (hasInheritedList(context.deps)) await requireListsToReceive(parties, context.deps);
   await admitOwnership(proposal, plan.body.evidence, context.deps);
   if (parties.includes(self)) checkKeygen(proposal, registry.policy, taken);
+  context.deps.protection.requireFirstHoldersListed(proposal.parties, context.deps.nameOf);
   checkUnfinished(proposal, false, context);
   const session = new KeygenSession(context, plan.signed, plan.body, scalar?.copy());
   scalar?.wipe();
