@@ -46,6 +46,8 @@ export interface Approval {
   readonly expiresAt: number;
   /** The caller that approved, such as `login ada`. Release 0.5 did not store it. */
   readonly by?: string;
+  /** The request to join that was waiting on this host at the time. No other one is approved. */
+  readonly applicant?: { readonly name?: string; readonly role: Role };
 }
 
 /**
@@ -118,7 +120,7 @@ export function hostsLeft(chain: Chain, approval: InvitationApproval, nowMs: num
  * @returns `if-open` if the inviter must confirm to this host that the invitation is still open.
  */
 export function approvalOfJoin(
-  { peer, issuer, token }: JoinRequest,
+  { peer, name, issuer, token }: JoinRequest,
   facts: Pick<EndorserFacts, 'chain' | 'approvals' | 'approvedInvitations' | 'nowMs'>,
 ): 'given' | 'if-open' | 'none' {
   const { chain, approvals, approvedInvitations, nowMs } = facts;
@@ -128,7 +130,10 @@ export function approvalOfJoin(
     one.role === token.role &&
     hostsLeft(chain, one, nowMs) > 0;
   const approval = approvals.find(
-    (one) => isSameSubject(one.subject, { kind: 'admit', peer }) && isInForce(chain, one, nowMs),
+    (one) =>
+      isSameSubject(one.subject, { kind: 'admit', peer }) &&
+      isInForce(chain, one, nowMs) &&
+      (!one.applicant || (one.applicant.name === name && one.applicant.role === token.role)),
   );
   const inviter = chain.membership.members.get(issuer);
   if (approval === undefined || inviter === undefined || inviter.since > approval.epoch)

@@ -59,6 +59,7 @@ import { decodeMembershipRequest, type JoinRequest, type RecoveryKeyText } from 
 import { checkChange } from './membership.ts';
 import { approvalRequired, type ChangeOrigin, type PendingChange } from './pending-change.ts';
 import type { Evidence, RosterService } from './service.ts';
+import { ROLES, type Role } from './types.ts';
 
 const MESSAGE_BYTES = 16_384;
 
@@ -113,9 +114,12 @@ const approvalsCodec = messageCodec<readonly Approval[]>(
       head: rosterField.hash,
       expiresAt: rosterField.wallMs,
       by: callerSchema.exactOptional(),
+      applicant: z
+        .object({ name: z.string().exactOptional(), role: z.enum(ROLES) })
+        .exactOptional(),
     }),
   ),
-  MAX_APPROVALS * 256,
+  MAX_APPROVALS * 512,
 );
 
 /** A joining host waits for 8 s in all, and the request may have been forwarded. */
@@ -155,7 +159,7 @@ type Dismissal = Extract<Change, { kind: 'remove' | 'demote' }>;
 interface Applicant {
   readonly peerId: PeerId;
   readonly name: string | undefined;
-  readonly role: string;
+  readonly role: Role;
   /** The recovery key in the host's signed request. */
   readonly recovery: RecoveryKeyText | undefined;
   readonly at: number;
@@ -241,8 +245,15 @@ export class Endorsements {
     if (subject.kind !== 'harden') requireHardened(view);
     checkChange(membership, genesis.policy, change, undefined);
     this.#requireEndorser(quorumFor(membership, change).endorsers);
+    const waiting = this.applicants().find(({ peerId }) => peerId === peerOf(subject));
     const approval = {
       subject,
+      ...(waiting && {
+        applicant: {
+          ...(waiting.name !== undefined && { name: waiting.name }),
+          role: waiting.role,
+        },
+      }),
       epoch: view.epoch,
       head: view.head,
       expiresAt: clock.wallMs() + APPROVAL_MS,

@@ -96,7 +96,7 @@ export function pendingText(
   const { change, endorsedBy, isMisled } = pending;
   const what =
     'peer' in change
-      ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? (change.name ?? 'a new host') : nameOf(change.peer)}`
+      ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? `${change.name ?? 'a new host'} (${change.role})` : nameOf(change.peer)}`
       : 'hardening the cluster';
   const by = endorsedBy.length === 0 ? '' : `, which ${endorsedBy.map(nameOf).join(', ')} wants,`;
   if (pending.predatesRecovery) {

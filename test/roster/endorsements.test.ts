@@ -188,11 +188,11 @@ async function setUp(chain = HARDENED) {
     return { roster, endorsements, store };
   }
   const [a, b, c] = [await open(ada), await open(ben), await open(cyd)];
-  function ticketOf(issuer: Signer, who = eve) {
+  function ticketOf(issuer: Signer, who = eve, role: Role = 'persistent') {
     const { clusterId } = chain.view;
     const common = {
       clusterId,
-      role: 'persistent',
+      role,
       noVoter: false,
       expiresAt: clock.wallMs() + 60_000,
     } as const;
@@ -204,13 +204,18 @@ async function setUp(chain = HARDENED) {
     return ticket;
   }
   /** Returns the arguments with which a leader proposes the admission of `who`. */
-  function joinOf(issuer: Signer, who: Signer, given: Partial<Anchors> = {}) {
+  function joinOf(
+    issuer: Signer,
+    who: Signer,
+    given: Partial<Anchors> = {},
+    { name = 'shed', role = 'persistent' as Role } = {},
+  ) {
     const { epoch, head } = chain.view;
     const { checkpoint = { epoch, head } } = given;
     const anchors = { checkpoint, latest: checkpoint, accessList: LIST, ...given };
-    const ticket = ticketOf(issuer, who);
-    const request = encodeJoin(ticket, who, { have: epoch, name: 'shed', hardened: true, anchors });
-    return [admit(who, { name: 'shed' }), ticket.token.id, { request }] as const;
+    const ticket = ticketOf(issuer, who, role);
+    const request = encodeJoin(ticket, who, { have: epoch, name, hardened: true, anchors });
+    return [admit(who, { name, role }), ticket.token.id, { request }] as const;
   }
   return { a, b, c, clock, facts, open, ticketOf, joinOf, directOf };
 }
@@ -289,6 +294,19 @@ describe('a host', () => {
     await waits(c.roster.propose(change, id));
     await c.roster.propose(change, id, evidence);
     expect(b.roster.view.members.get(eve.peerId)?.name).toBe('shed');
+  });
+
+  it('admits a host only with the name and role that were waiting, also after a restart', async () => {
+    const { b, c, open, joinOf } = await setUp();
+    const seen = { name: 'shed', role: 'observer' } as const;
+    await waits(c.roster.propose(...joinOf(cyd, eve, {}, seen)));
+    await delivered();
+    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await open(ben, b.store);
+    for (const other of [{ name: 'attic' }, { role: 'persistent' }] as const)
+      await waits(c.roster.propose(...joinOf(cyd, eve, {}, { ...seen, ...other })));
+    await c.roster.propose(...joinOf(cyd, eve, {}, seen));
+    expect(c.roster.view.members.get(eve.peerId)).toMatchObject(seen);
   });
 
   const checkpointOf = ({ view: { epoch, head } }: Chain) => ({ checkpoint: { epoch, head } });
