@@ -50,6 +50,14 @@ describe('key recover', () => {
     expect(consents().map((call) => JSON.stringify(call).includes(PLAN))).toEqual([true, true]);
   });
 
+  it('fails until the other participants have consented', async () => {
+    h.node.set('recoverKey', async () => ({ state: 'waiting', waitingFor: [PEER_B], key: KEY }));
+    const { code, stderr } = await recover('release');
+    expect([code, stderr]).toEqual([6, expect.stringContaining('run this on each of those hosts')]);
+    const json = await recover('release --json');
+    expect(JSON.parse(json.stdout).error.details).toMatchObject({ waitingFor: [PEER_B] });
+  });
+
   it('warns about participants that do not hold the key', async () => {
     expect((await recover('release')).stderr).not.toContain('warning');
     const { reviewRecovery } = h.node;

@@ -97,6 +97,26 @@ describe('key share', () => {
   });
 });
 
+describe('a share file', () => {
+  const run = (line: string): Promise<Ran> => {
+    const file = join(h.dir, 'supplied');
+    writeFileSync(file, TEXT, { mode: 0o600 });
+    return inProcess(line.replaceAll('FILE', file).split(' '), options());
+  };
+
+  it('is not sent to a host that is no delegate', async () => {
+    const { code, stderr } = await run('sign release --message m --share FILE');
+    expect([code, stderr]).toEqual([2, expect.stringContaining('only on a delegate')]);
+    expect(h.node.calls.map(([name]) => name)).not.toContain('sign');
+  });
+
+  it('does not count as imported while other holders are missing', async () => {
+    const line = 'key import FILE --public FILE --name old --participants shelf';
+    const { code, stderr } = await run(line);
+    expect([code, stderr]).toEqual([6, expect.stringContaining('keep the file')]);
+  });
+});
+
 describe.skipIf(whyNoDisk() !== undefined)('key share to a full disk', () => {
   it('returns the share to the daemon, and leaves nothing on the disk', async () => {
     const stick = join(h.dir, 'stick');

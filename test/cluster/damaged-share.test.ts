@@ -102,7 +102,8 @@ it('with two shares gone, a failed repair names the recovery that works', async 
     [victim, 'second'],
   ]);
   for (const [node, name] of backups) {
-    await node.json([...command, '--from', file(name), '--passphrase-file', file('pass')]);
+    const from = ['--from', file(name), '--passphrase-file', file('pass')];
+    expect(await node.cli([...command, ...from])).toMatchObject({ code: 6 });
   }
   await cluster.nodes.find((node) => !backups.has(node))?.json(command);
   await allVerify(3);

@@ -40,7 +40,7 @@ it('recovers a refreshed key from older backups, without a leader', async () => 
   await expect(type(attic, recover)).rejects.toThrow(/has\s+epoch\s+1,[\s\S]*has\s+epoch\s+0/);
   const foreign = fromBackup.replace('attic.backup', join(cellar.home, 'cellar.backup'));
   await expect(type(attic, foreign)).rejects.toThrow('backup of another host');
-  expect(await type(attic, fromBackup)).toContain(`is waiting for ${cellar.name}`);
+  await expect(type(attic, fromBackup)).rejects.toThrow(`is waiting for ${cellar.name}`);
   const printed = await type(cellar, recover, 'release\n');
   expect(printed).toMatch(
     /policy +auto[\s\S]*is recovered: 2 of 2[\s\S]*key reshare[\s\S]*bzzz backup/,
@@ -85,9 +85,11 @@ it('waits for the other backup file if two hosts need one', async () => {
   const reviews = async () =>
     (await type(attic, 'bzzz audit --json')).split('key.recover-review').length;
   const before = await reviews();
-  const first = type(attic, recover);
+  // The first host to consent exits with 6.
+  const consent = `${recover} || [ $? = 6 ]`;
+  const first = type(attic, consent);
   await until('attic has found too few shares', async () => (await reviews()) > before);
-  const printed = await Promise.all([first, type(cellar, recover)]);
+  const printed = await Promise.all([first, type(cellar, consent)]);
   expect(printed.join()).toContain('is recovered: 2 of 2');
 
   await cellar.kill();

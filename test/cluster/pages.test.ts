@@ -181,9 +181,9 @@ describe('a healthy cluster', () => {
     const [PEER1 = '', PEER2 = '', PEER3 = ''] = parties.map(({ peerId }) => peerId);
     const filled = { PEER1, PEER2, PEER3, release: 'brought' };
     const line = steps('forms:import', filled).replace('"brought signing"', '"x"');
-    const output: string[] = [];
-    for (const name of names) output.push(await type(name, line));
-    expect(output.at(-1)).toMatch(/^status +active, imported$/m);
+    for (const name of ['attic', 'cellar'] as const)
+      await expect(type(name, line)).rejects.toThrow('more holders must import');
+    expect(await type('office', line)).toMatch(/^status +active, imported$/m);
   });
 });
 

@@ -113,7 +113,9 @@ class Operator {
       /roster recover|snapshot restore/.test(line) && 'lab',
       line.includes('key recover') && 'all',
     ].find(Boolean);
-    await machines.follow(line, answer || '');
+    const { failed } = await machines.attempt(line, answer || '');
+    // `key recover` exits with 6 until the other participants have consented.
+    if (!(answer === 'all' && failed?.code === 6)) expect(failed).toBeUndefined();
     this.typed.push(line);
     const restored = /ssh -t (\w+) .*snapshot restore/.exec(line)?.[1];
     if (restored !== undefined) await machines.get(restored).start();

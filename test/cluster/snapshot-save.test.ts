@@ -163,6 +163,9 @@ it('covers a host that is offline', async () => {
 it('keeps an incomplete snapshot beside the previous one, and does not record it', async () => {
   await cluster.add();
   await cluster.meshed();
+  // n1 lists n4, but n4 has no list, and so does not seal its share.
+  writeFileSync(at('n4.txt'), (await succeed('recovery keygen n4 --out @n4.key')).stdout);
+  await succeed('recovery add @n4.txt');
   await succeed('key create unlisted --threshold 2 --participants n1,n4');
   const [before, recorded] = [readFileSync(at('lab.snap')), await recordedAt()];
   const incomplete = { code: 5, stderr: expect.stringMatching(/incomplete.*key unlisted.*n4/s) };
@@ -185,8 +188,10 @@ it('supplies the shares in a snapshot to `key recover`', async () => {
   const recoveries = participants.map(async ({ name }, i) => {
     await succeed(`recovery unlock -i @${name}.key`, {}, i);
     const options = `--participants ${ids} --from @lab.snap -i @${name}.key --yes release`;
-    const { stderr } = await succeed(`key recover release ${options}`, {}, i);
+    const { code, stderr } = await bzzz(`key recover release ${options}`, {}, i);
     expect(stderr).not.toContain('has no share');
+    return code;
   });
-  await Promise.all(recoveries);
+  // The first host to consent exits with 6.
+  expect((await Promise.all(recoveries)).sort().join()).toMatch(/^0,[06]$/);
 });

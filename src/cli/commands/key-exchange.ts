@@ -251,13 +251,18 @@ async function importShare(
   const client = await context.client({ waitForStart: true });
   const done = await client.invoke('POST /v1/keys/import', { json, timeoutMs: times.client });
   const names = await memberNames(context, client);
+  const { key, waitingFor } = done;
+  if (key === null) {
+    throw new BzzzError('SESSION_EXPIRED', `more holders must import key ${options.name}`, {
+      why: 'this host keeps its share only in memory until they have, so keep the file',
+      hint: `within an hour, run the same command on ${visible(idsAndNames(context, waitingFor, names))}`,
+      details: { waitingFor },
+    });
+  }
   context.result(
     done,
-    ({ key, waitingFor }) =>
-      key === null
-        ? `share imported; run the same command on ${visible(idsAndNames(context, waitingFor, names))}\n`
-        : keyText(context, key, names),
-    ({ key }) => (key === null ? [] : [key.keyId]),
+    () => keyText(context, key, names),
+    () => [key.keyId],
   );
 }
 

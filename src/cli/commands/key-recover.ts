@@ -251,14 +251,22 @@ async function recover(
       );
     });
   }
+  const waitingFor = [...new Set(results.flatMap((result) => result.waitingFor))];
+  const isWaiting = results.some(({ state }) => state === 'waiting');
   // With --json, the error is the only document, and contains the results.
-  if (failures.length === 0 || (!context.json && results.length > 0)) {
-    const command = `bzzz key recover ${name ?? '--all'} --participants ${options.participants.join(',')}`;
+  if ((failures.length === 0 && !isWaiting) || (!context.json && results.length > 0)) {
     context.result(name === undefined ? { keys: results } : results[0], () =>
-      recoveryResultText(results, visible(command), nameOf),
+      recoveryResultText(results, nameOf),
     );
   }
   throwFailures(failures, results);
+  if (!isWaiting) return;
+  const command = `bzzz key recover ${name ?? '--all'} --participants ${options.participants.join(',')}`;
+  throw new BzzzError('SESSION_EXPIRED', 'more participants must consent to the recovery', {
+    why: `this host has consented, but these have not: ${waitingFor.map(nameOf).sort().join(', ')}`,
+    hint: `within an hour, run this on each of those hosts: ${visible(command)}`,
+    details: { waitingFor, keys: results },
+  });
 }
 
 /** @param results the outcomes of the keys that did not fail. */
@@ -314,6 +322,7 @@ export function addKeyRecover(key: Command, act: Act): void {
     .addHelpText(
       'after',
       '\nRun the command on every participant, in any order, within an hour.\n' +
+        'It exits with 6 until all have consented.\n' +
         'Without a terminal, the command does not ask for confirmation.\n' +
         '--all includes keys that still work, and gives every key the same holders.\n' +
         "With --from, a host waits a minute (--timeout) for the other hosts' files, and keeps\n" +

@@ -31,7 +31,7 @@ export const JSON_OUTPUT: HelpTable = {
       [
         ['encrypt', '{key, keyId, suite, bytes, file}'],
         ['decrypt', '{key, keyId, suite, label|null, bytes, file}'],
-        ['key import', '{state, waitingFor:[peerId], key|null, warnings?}'],
+        ['key import', '{state, waitingFor:[], key, warnings?}'],
         [
           'key passphrase',
           '{passphraseFile|null, shares, damaged, identityEncrypted, warnings}; for the system service: {passphrase|null, protection: tpm|disk, dropIn, warnings}',

@@ -107,7 +107,7 @@ export async function requestSignature(
           encoding: 'base64',
           message: toBase64(octets),
           ...(preimage === undefined ? {} : { shown: toBase64(preimage) }),
-          ...(file === undefined ? {} : { share: await readShare(file) }),
+          ...(file === undefined ? {} : { share: await readShare(client, file) }),
         };
   const request = retryAcrossRestarts(context, waitMs, (server) => {
     const timeoutMs =
@@ -124,4 +124,12 @@ export async function requestSignature(
 /**
  * Reads a share file. The share is sent in the request body, because URLs must not contain secrets.
  */
-const readShare = (file: string): Promise<string> => readSecretText(file, shareFile(SHARE_BYTES));
+async function readShare(client: ControlClient, file: string): Promise<string> {
+  const share = await readSecretText(file, shareFile(SHARE_BYTES));
+  // Any other host would refuse the share, but only after it had received it.
+  if ((await client.invoke('GET /v1/status')).role === 'delegate') return share;
+  throw new BzzzError('BAD_USAGE', '--share works only on a delegate', {
+    why: `this host has another role, so ${file} was not sent to it`,
+    hint: 'run the command on the delegate that exported the share',
+  });
+}

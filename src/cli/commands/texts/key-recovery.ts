@@ -87,10 +87,8 @@ export function recoveryPlanText(
   );
 }
 
-/** @param command the command that the other participants must run. */
 export function recoveryResultText(
   results: readonly ResolveResponse[],
-  command: string,
   nameOf: NameLookup,
 ): string {
   if (results.length === 0) return 'The participants hold no keys.\n';
@@ -105,10 +103,7 @@ export function recoveryResultText(
         : ` It is ${key.status} on this host; run \`bzzz key ${verb} ${name}\`.`;
     return `Key ${name} is recovered: ${key.threshold} of ${key.parties.length}, epoch ${key.epoch}.${start}`;
   });
-  const missing = results.flatMap(({ waitingFor }) => waitingFor);
   const done = results.filter(({ state }) => state === 'done');
-  if (missing.length > 0)
-    lines.push(`Within an hour, run this on ${hostList(missing, nameOf)}:`, `  ${command}`);
   if (done.some(({ key }) => key.threshold === key.parties.length)) {
     lines.push(
       'A key without a spare holder stops if one host fails. Replace a lost holder, or add one:',
