@@ -155,7 +155,6 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'key-expiring': 'A key will soon reach `sessions.key_max_age` on this host.',
   'key-conflict': 'Holders have conflicting configurations of a key.',
   'key-unconfirmed': 'A restored key waits for confirmation from other holders.',
-  'key-unreviewed': "A key's rules may be outdated, because restored hosts confirmed them.",
   'key-creation-stuck': 'A holder has not confirmed a new key, so its name cannot be used.',
   'key-reshare-undecided': 'A failed reshare can still take effect.',
   'key-history-full': 'A key has used 75% of the space for its changes.',

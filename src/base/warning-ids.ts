@@ -155,7 +155,6 @@ const TABLE = {
   'key-expiring': { severity: 'warning', notify: 'each', joiner: '; ' },
   'key-conflict': { severity: 'warning', notify: 'each', joiner: '; ' },
   'key-unconfirmed': { severity: 'warning', notify: 'each', joiner: '; ' },
-  'key-unreviewed': { severity: 'warning', notify: 'each', joiner: '; ' },
   'key-creation-stuck': { severity: 'warning', joiner: '; ' },
   'key-reshare-undecided': { severity: 'warning', clusterWide: true, notify: 'each', joiner: '; ' },
   'key-history-full': { severity: 'warning', clusterWide: true, notify: 'one', joiner: '; ' },

@@ -273,6 +273,9 @@ describe('lost hosts', () => {
     });
     await onEach((name) => host(name).start());
     await cluster.meshed();
+    // No holder can confirm the rules, so each owner has to.
+    for (const name of ['attic', 'cellar', 'shed'] as const)
+      await type(name, 'bzzz key start release');
     await signs('shed', 'before anybody leads');
     await expect(type('attic', 'bzzz leader')).rejects.toThrow('NO_LEADER');
     const line = steps('recovery:one-voter');

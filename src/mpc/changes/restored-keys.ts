@@ -4,8 +4,7 @@
  * honest. Protected keys need receipts instead (redundancy/machine.ts).
  *
  * A holder that was restored too confirms nothing, because all backups may predate the same change.
- * Scripts rely on a fully restored cluster resuming by itself, so such reports still enable the key,
- * but with a warning.
+ * The owner must then review the rules, and run `key start`.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -19,29 +18,9 @@ type Deps = Pick<PartyDeps, 'keyring' | 'protection' | 'log'>;
 export class RestoredKeys {
   readonly #deps: Deps;
   readonly #reports = new Map<KeyId, Map<PeerId, KeyState>>();
-  /** The configuration hash of each key that was enabled with a warning. */
-  readonly #unreviewed = new Map<KeyId, string>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
-  }
-
-  /** Whether this host's configuration of a key rests only on backups. */
-  isUnconfirmed({ key, configHash, isRestored }: KeyEntry): boolean {
-    return isRestored || this.#unreviewed.get(key.keyId) === configHash;
-  }
-
-  /** The keys that are in use although they are unconfirmed. */
-  unreviewed(): readonly KeyEntry[] {
-    return [...this.#unreviewed.keys()]
-      .flatMap((keyId) => this.#deps.keyring.byId(keyId) ?? [])
-      .filter((entry) => entry.retirement === undefined && this.isUnconfirmed(entry));
-  }
-
-  /** Ends the warning about a key. */
-  dismiss(keyId: KeyId): void {
-    this.#unreviewed.delete(keyId);
-    this.#reports.delete(keyId);
   }
 
   /** @throws DISK_FAILED. */
@@ -54,20 +33,10 @@ export class RestoredKeys {
     this.#reports.set(keyId, reports.set(peer, state));
     const agreeing = persistentHolders(key)
       .flatMap((holder) => reports.get(holder) ?? [])
-      .filter(({ config }) => config === configHash);
-    if (agreeing.filter(({ isRestored }) => !isRestored).length >= threshold) {
-      if (!(await keyring.confirm(keyId, entry)))
-        return this.record(keyring.get(keyId), peer, state);
-      this.dismiss(keyId);
-      log.info({ keyId, name }, 'restored key was confirmed by the other holders');
-    } else if (agreeing.length >= threshold && entry.isRestored) {
-      this.#unreviewed.set(keyId, configHash);
-      if (!(await keyring.confirm(keyId, entry)))
-        return this.record(keyring.get(keyId), peer, state);
-      log.warn(
-        { keyId, name, hint: `check the rules with \`bzzz key show ${name}\`` },
-        'restored key may have outdated rules, because other holders were restored too',
-      );
-    }
+      .filter(({ config, isRestored }) => config === configHash && !isRestored);
+    if (agreeing.length < threshold) return;
+    if (!(await keyring.confirm(keyId, entry))) return this.record(keyring.get(keyId), peer, state);
+    this.#reports.delete(keyId);
+    log.info({ keyId, name }, 'restored key was confirmed by the other holders');
   }
 }

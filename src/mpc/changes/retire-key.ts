@@ -53,9 +53,9 @@ export type RequireOwner = (why: string) => void;
 export async function startKey(
   entry: KeyEntry,
   requireOwner: RequireOwner,
-  services: Pick<KeyServices, 'deps' | 'shares' | 'changes' | 'states'>,
+  services: Pick<KeyServices, 'deps' | 'shares' | 'changes'>,
 ): Promise<void> {
-  const { deps, shares, changes, states } = services;
+  const { deps, shares, changes } = services;
   const { keyId, name } = entry.key;
   checkInUse(entry, deps, ['stopped', 'needs-start']);
   if (usabilityOf(entry, deps) === 'needs-start')
@@ -74,7 +74,6 @@ export async function startKey(
   for (const { sessionId } of retirements) {
     await changes.deny(sessionId as ChangeId, 'the key was started again');
   }
-  states.restored.dismiss(keyId);
   deps.log.info({ keyId, name }, 'key started on this host');
   deps.emit('key.started', { keyId, name });
 }

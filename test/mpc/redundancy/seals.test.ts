@@ -3,7 +3,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { keysWithoutBackup } from '../../../src/backup/last-backup.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { sentenceOf } from '../../../src/base/warning.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
@@ -520,23 +519,18 @@ describe('a restored host', () => {
     },
   );
 
-  it('resumes an unprotected key with a warning if the other holders were restored too', async () => {
+  it('keeps an unprotected key stopped if the other holders were restored too', async () => {
     const { nodes, restore, seal } = await start(3, { isProtected: false });
     const [a] = nodes;
-    const resumed = () =>
-      until('they resume', () => nodes.every((node) => !entryAt(node).isRestored));
     await restore(a);
-    await resumed();
-    expect(a.party.historyWarnings()).toEqual([]);
+    await until('it resumes', () => !entryAt(a).isRestored);
+    await a.party.changeRules({ key, policy: 'approve' }, forever());
     await restore(...nodes);
-    await resumed();
-    for (const { party } of nodes)
-      expect(party.historyWarnings().map(sentenceOf)).toEqual([
-        expect.stringContaining('rules may be outdated'),
-      ]);
-    await a.party.startKey(key);
-    expect([a.party.historyWarnings().map(sentenceOf), rows(a, 'seals!'), seal.mock.calls]).toEqual(
-      [[], [], []],
-    );
+    for (const { peerId } of nodes.slice(1))
+      await a.party.kinds.dkg.context.states.compare(entryAt(a).key.keyId, peerId);
+    await expect(sign(a, 'unreviewed')).rejects.toThrow('restored');
+    for (const { party } of nodes) await party.startKey(key);
+    await sign(a, 'reviewed');
+    expect([a.party.historyWarnings(), rows(a, 'seals!'), seal.mock.calls]).toEqual([[], [], []]);
   });
 });

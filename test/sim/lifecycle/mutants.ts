@@ -530,7 +530,10 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   },
   {
     name: 'identity keys confirm a restored host',
-    edits: [edit('mpc/changes/restored-keys.ts', 'if (protection.isProtected(key)) return;', '')],
+    edits: [
+      edit('mpc/changes/restored-keys.ts', 'if (protection.isProtected(key)) return;', ''),
+      edit('mpc/changes/restored-keys.ts', ' && !isRestored', ''),
+    ],
     expects: 'AUTHORIZED',
     seed: 512,
   },
