@@ -55,7 +55,7 @@ import {
   type RosterWrite,
   saveRoster,
 } from './store.ts';
-import type { MemberStatus, Role, RosterView } from './types.ts';
+import type { MemberStatus, RosterView } from './types.ts';
 
 export interface RosterDeps extends Pick<Env, 'clock' | 'log'> {
   /** A namespace dedicated to the roster. */
@@ -459,34 +459,6 @@ export class RosterService {
     throw new BzzzError('BAD_MESSAGE', 'the leader reported a change that it has not made', {
       hint: 'check `bzzz roster`; if the leader is compromised, continue without it by running `bzzz roster recover --voters HOST,...`',
     });
-  }
-
-  /**
-   * Admits a peer without an invitation.
-   * @throws the errors of {@link propose}.
-   */
-  admit(
-    peer: PeerId,
-    options: { readonly role: Role; readonly noVoter?: boolean; readonly name?: string },
-  ): Promise<Entry> {
-    const { role, noVoter = false, name } = options;
-    const change = { kind: 'admit', peer, role, noVoter } as const;
-    return this.propose(name === undefined ? change : { ...change, name });
-  }
-
-  /** @throws the errors of {@link propose}; REFUSED_BY_POLICY for the sole voter. */
-  remove(peer: PeerId): Promise<Entry> {
-    return this.propose({ kind: 'remove', peer, reason: 'removed' });
-  }
-
-  /** @throws the errors of {@link propose}. */
-  promote(peer: PeerId): Promise<Entry> {
-    return this.propose({ kind: 'promote', peer });
-  }
-
-  /** @throws the errors of {@link propose}; REFUSED_BY_POLICY for the sole voter. */
-  demote(peer: PeerId): Promise<Entry> {
-    return this.propose({ kind: 'demote', peer });
   }
 
   /** Rejects further writes and waits for pending ones. The store may then be closed. */

@@ -60,7 +60,7 @@ describe('a rollback', () => {
     const { election, roster } = await lab.leader();
     expect(election.term).toBeGreaterThan(Math.min(high, ROLLBACK_TERMS));
     expect(election.term).toBeLessThan(2 * ROLLBACK_TERMS);
-    await roster.remove(cyd.peerId);
+    await roster.propose(remove(cyd));
     await lab.agreed();
   });
 
@@ -81,7 +81,7 @@ describe('a rollback', () => {
     for (const { roster } of nodes) await roster.extend([recovery.bytes]);
     const { election, roster } = await lab.leader();
     expect(election.term).toBeLessThan(LIMITS.termCeiling);
-    await roster.remove(cyd.peerId);
+    await roster.propose(remove(cyd));
     await lab.agreed();
   });
 });
@@ -114,7 +114,7 @@ describe('a certificate of the last term, signed by the founder for epoch 0', ()
     await announce(ada, lab.living);
     const { roster, election } = await lab.leader();
     expect(election.warnings()).toMatchObject([{ text: expect.stringContaining(ada.peerId) }]);
-    await roster.remove(ada.peerId);
+    await roster.propose(remove(ada));
     await lab.agreed();
   });
 

@@ -8,7 +8,7 @@ import { verifyLeaderCertificate } from '../../src/election/record/certificate.t
 import { TERM_MARGIN } from '../../src/election/store.ts';
 import { ELECTION_TOPIC, encodeMessage } from '../../src/election/wire.ts';
 import type { Change } from '../../src/roster/entry.ts';
-import { fay, gus, hal } from '../roster/support.ts';
+import { fay, gus, hal, promote } from '../roster/support.ts';
 
 import {
   admit,
@@ -73,12 +73,12 @@ describe('an election', () => {
   it('makes a founder the leader immediately, so that it can add voters', async () => {
     const [ada, ben] = await started(1, {}, 3);
     await until('it leads', () => ada?.election.isLeader === true, 200);
-    for (const node of lab.nodes.slice(1)) await ada?.roster.promote(node.peerId);
+    for (const node of lab.nodes.slice(1)) await ada?.roster.propose(promote(node));
     await lab.agreed();
     expect(ben?.roster.view.voters).toHaveLength(3);
     await lab.kill(ada as LabNode);
     const next = await lab.leader();
-    await next.roster.admit(fay.peerId, { role: 'persistent' });
+    await next.roster.propose(admit(fay));
     await lab.agreed();
   });
 
@@ -232,8 +232,8 @@ describe('a roster change', () => {
     const leader = await lab.leader();
     const follower = await lab.follower();
     for (const node of [leader, follower]) {
-      const promote = { kind: 'promote', peer: follower.peerId } as const;
-      await expect(node.election.propose(promote)).rejects.toMatchObject({ code: 'CONFLICT' });
+      const change = { kind: 'promote', peer: follower.peerId } as const;
+      await expect(node.election.propose(change)).rejects.toMatchObject({ code: 'CONFLICT' });
       const demote = { kind: 'demote', peer: fay.peerId } as const;
       await expect(node.election.propose(demote)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     }

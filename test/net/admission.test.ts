@@ -10,6 +10,7 @@ import { finderOf } from '../../src/net/peering/finder.ts';
 import { encodeFrame } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';
+import { admit, remove } from '../roster/support.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import {
@@ -128,9 +129,9 @@ describe('a non-member', () => {
 describe('a member that was offline', () => {
   it('is accepted at once on its return, and accepts a member that joined meanwhile', async () => {
     const ada = await lab.start('ada', chain);
-    await ada.roster.remove((await lab.make('cyd', chain)).peerId);
+    await ada.roster.propose(remove(await lab.make('cyd', chain)));
     const dov = await lab.make('dov', []);
-    await ada.roster.admit(dov.peerId, { role: 'persistent' });
+    await ada.roster.propose(admit(dov));
     const newer = entriesFrom(ada.roster.chain, 1);
     // Only Dov has the chain that admits Dov. Ben has the old one, and no other node is up.
     await ada.network.stop();
@@ -159,7 +160,7 @@ describe('joining', () => {
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben]));
     const { peerId } = await lab.make('dov', []);
-    await ada.roster.admit(peerId, { role: 'observer' });
+    await ada.roster.propose(admit({ peerId }, { role: 'observer' }));
     await until('ben knows', () => ben.roster.view.statusOf(peerId) === 'member', 5_000);
   });
 
@@ -206,7 +207,7 @@ describe('a removed member', () => {
     const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben, cyd]));
     const started = steadyClock.now();
-    await ada.roster.remove(cyd.peerId);
+    await ada.roster.propose(remove(cyd));
     const gone = (): boolean =>
       [ada, ben].every(
         (n) => n.network.host.getConnections(peerIdFromString(cyd.peerId)).length === 0,
@@ -233,7 +234,7 @@ describe('a removed member', () => {
     cleanups.push(async () => void (await host.stop()));
     const names = protocolNames(ada.roster.view.tag);
     await rawStream(host, ada, names.roster);
-    await ada.roster.remove(host.peerId.toString() as typeof ada.peerId);
+    await ada.roster.propose(remove({ peerId: host.peerId.toString() as typeof ada.peerId }));
     const busy = setInterval(() => {
       const [connection] = host.getConnections();
       connection?.newStream(names.roster).then(

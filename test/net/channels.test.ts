@@ -8,6 +8,7 @@ import type { BoundedQueue } from '../../src/base/queue.ts';
 import { Channels, channelWire } from '../../src/net/channels.ts';
 import type { LowPriority } from '../../src/net/gossip.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
+import { remove } from '../roster/support.ts';
 import { testClock } from '../support/world.ts';
 import { loneChannelDeps } from './channel-deps.ts';
 import {
@@ -157,7 +158,7 @@ describe('a channel between nodes', () => {
     await until('delivery', () => queue.size > 1 && counters.rejected > 0);
     await relay(ben, ada, messages.slice(-1));
 
-    await ada.roster.remove(cyd.peerId);
+    await ada.roster.propose(remove(cyd));
     const { ignored } = counters;
     await relay(ben, ada, late);
     await until('ignored', () => counters.ignored > ignored);

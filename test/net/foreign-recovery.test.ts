@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createSigner } from '../../src/base/envelope.ts';
 import { DuplicateIdentities } from '../../src/net/duplicate-identities.ts';
-import { recoveryAfter } from '../roster/support.ts';
+import { admit, recoveryAfter } from '../roster/support.ts';
 import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock, testKey } from '../support/world.ts';
 import {
@@ -47,7 +47,7 @@ describe('K12: a peer with a roster recovery that this host has not accepted', (
       const { lab, chain, ada, recovered, bootstrapPeers } = await network();
       const ben = await lab.start('ben', chain, { bootstrapPeers });
       await until('mesh', () => meshed([ada, ben]));
-      if (forks) await ada.roster.admit(await peerIdOf('dov'), { role: 'persistent' });
+      if (forks) await ada.roster.propose(admit({ peerId: await peerIdOf('dov') }));
       const copy = await recovered('ben', ['ada', 'ben'], ada);
       await until('both copies are reported', () => copiesOn(ada).length === 2);
       expect(copiesOn(ada)).toEqual([ada.peerId, ben.peerId].sort());

@@ -7,6 +7,7 @@ import { hostPortOf } from '../../src/net/common/host-port.ts';
 import { frameStream } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { encodeMembershipResponse } from '../../src/roster/join-wire.ts';
+import { remove } from '../roster/support.ts';
 import { memoryKeyValue } from '../support/world.ts';
 import {
   bareHost,
@@ -150,7 +151,7 @@ describe('a joining host', () => {
     const store = memoryKeyValue();
     const before = await lab.start('ben', [], { store, invitation: await invite(ada) });
     await until('ben is in', () => meshed([ada, before]));
-    await ada.roster.remove(before.peerId);
+    await ada.roster.propose(remove(before));
     await until('ben knows', () => before.roster.status === 'removed');
     await before.network.stop();
     const ben = await lab.start('ben', [], { store, boot: 2, invitation: await invite(ada) });

@@ -25,6 +25,7 @@ import { type Invitation, parseInvitation } from '../../src/roster/invitation.ts
 import { InvitationStore } from '../../src/roster/invitation-store.ts';
 import { RosterService } from '../../src/roster/service.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import { admit } from '../roster/support.ts';
 import { testSettings } from '../support/settings.ts';
 import { steadyClock, steadySleep } from '../support/steady-clock.ts';
 import { memoryKeyValue, quietLogger, testKey } from '../support/world.ts';
@@ -98,7 +99,7 @@ export class TestNetwork {
   /** Builds a roster chain in which `founder` admits the others. */
   async entries(founder: string, others: readonly string[]): Promise<readonly Uint8Array[]> {
     const roster = await this.#roster(founder, memoryKeyValue());
-    for (const name of others) await roster.admit(await peerIdOf(name), { role: 'persistent' });
+    for (const name of others) await roster.propose(admit({ peerId: await peerIdOf(name) }));
     return entriesFrom(roster.chain, 1);
   }
 

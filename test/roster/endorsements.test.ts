@@ -258,9 +258,9 @@ describe('a host', () => {
 
   it('endorses a change of voters that it would plan itself', async () => {
     const { c, facts } = await setUp();
-    await waits(c.roster.demote(ada.peerId));
+    await waits(c.roster.propose(demote(ada)));
     facts.plans = true;
-    await c.roster.demote(ada.peerId);
+    await c.roster.propose(demote(ada));
     expect(c.roster.view.voters).not.toContain(ada.peerId);
   });
 
@@ -279,7 +279,7 @@ describe('a host', () => {
     await waits(a.endorsements.approve(demotion));
     await b.endorsements.approve(demotion);
     facts.plans = true;
-    await c.roster.promote(cyd.peerId);
+    await c.roster.propose(promote(cyd));
     facts.plans = false;
     await waits(c.endorsements.approve(demotion));
   });
@@ -572,7 +572,7 @@ describe('a host', () => {
   it('forgets an approval of hardening when a host joins that its operator has not seen', async () => {
     const { a, c } = await setUp(ORDINARY);
     await waits(a.endorsements.approve(HARDEN));
-    await c.roster.admit(eve.peerId, { role: 'observer' });
+    await c.roster.propose(admit(eve, { role: 'observer' }));
     await waits(c.endorsements.approve(HARDEN));
   });
 
@@ -674,7 +674,7 @@ describe('a host', () => {
     await waits(a.roster.propose(...joinOf(cyd, eve)));
     facts.offline = [ben.peerId, cyd.peerId];
     facts.plans = true;
-    await waits(a.roster.demote(ben.peerId));
+    await waits(a.roster.propose(demote(ben)));
     expect(a.endorsements.pending().map(({ origin }) => origin)).toEqual([
       {
         kind: 'invitation',

@@ -18,6 +18,7 @@ import {
   bytesOf,
   chainWith,
   cyd,
+  demote,
   dov,
   eve,
   fay,
@@ -218,7 +219,7 @@ describe('an invitation that another voter issued', () => {
     const [used, open] = [await invite(b), await invite(b)];
     const request = buildRequest(used, eve);
     expect(outcomeOf(await a.membership.serveJoin(request, eve.peerId))).toBe('ok');
-    await a.roster.demote(ben.peerId);
+    await a.roster.propose(demote(ben));
     expect(outcomeOf(await a.membership.serveJoin(buildRequest(open, fay), fay.peerId))).toBe(
       'INVALID_INVITATION',
     );

@@ -42,13 +42,14 @@ import {
   genesisOf,
   openNode,
   refusalOf,
+  remove,
 } from './support.ts';
 
 /** Sets up the founder ada and the member ben, whose chain is up to date. */
 async function pair(): Promise<{ net: Net; founder: Host; member: Host }> {
   const net = new Net();
   const founder = await net.add(ada);
-  await founder.roster.admit(ben.peerId, { role: 'persistent' });
+  await founder.roster.propose(admit(ben));
   const member = await net.add(ben, undefined, bytesOf(founder.roster.chain));
   return { net, founder, member };
 }
@@ -171,7 +172,7 @@ describe('with an invitation for two hosts', () => {
     election.leader = ada.peerId;
     const net = new Net(election);
     const founder = await net.add(ada);
-    await founder.roster.admit(ben.peerId, { role: 'persistent' });
+    await founder.roster.propose(admit(ben));
     const member = await net.add(ben, undefined, bytesOf(founder.roster.chain));
     const first = await invite(founder, { hosts: 2 });
     const second = { ...first, ...first.further[0] };
@@ -203,7 +204,7 @@ describe('with an invitation for two hosts', () => {
 
   test('a removed host is refused with a warning, although a ticket is left', async () => {
     const { founder, second, ask, logged } = await firstTicketUsed();
-    await founder.roster.remove(cyd.peerId);
+    await founder.roster.propose(remove(cyd));
     expect(await ask(second, cyd)).toBe('INVITATION_USED');
     await vi.waitFor(() => expect(logged('INVITATION_USED')).toEqual([1, 1]));
   });
@@ -244,7 +245,7 @@ describe('an invitation or join request is refused, with the reason in both logs
     const invitation = await invite(founder);
     await founder.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId);
     await refused(founder, buildRequest(invitation, dov), dov.peerId, 'INVITATION_USED');
-    await founder.roster.remove(cyd.peerId);
+    await founder.roster.propose(remove(cyd));
     const error = await refused(
       founder,
       buildRequest(invitation, cyd),
@@ -464,7 +465,7 @@ describe('the secret of an invitation', () => {
 describe('a joining host', () => {
   test('rejects a roster that lacks the checkpoint of its invitation', async () => {
     const founder = await new Net().add(ada);
-    await founder.roster.admit(ben.peerId, { role: 'persistent' });
+    await founder.roster.propose(admit(ben));
     const { genesis, checkpoint } = await invite(founder);
     expect(checkpoint.epoch).toBe(1);
     // The founder's key has also certified another history, which a peer now offers.
@@ -486,8 +487,8 @@ describe('a joining host', () => {
   test('gets the first entries with the response, and the rest from the roster exchange', async () => {
     const founder = await new Net().add(ada);
     for (let i = 0; i < 40; i++) {
-      await founder.roster.admit(ben.peerId, { role: 'persistent' });
-      await founder.roster.remove(ben.peerId);
+      await founder.roster.propose(admit(ben));
+      await founder.roster.propose(remove(ben));
     }
     const invitation = await invite(founder);
     const response = await founder.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId);
@@ -558,7 +559,7 @@ describe('leaving the cluster', () => {
       'INVALID_INVITATION',
     );
     expect(outcomeOf(await founder.membership.serveForwarded(old, ben.peerId))).toBe('ok');
-    await founder.roster.admit(ben.peerId, { role: 'persistent' });
+    await founder.roster.propose(admit(ben));
     expect(outcomeOf(await founder.membership.serveForwarded(old, ben.peerId))).toBe('CONFLICT');
     const forged = encodeLeave(clusterId, eve, { since: epoch(3), have: epoch(3) });
     expect(outcomeOf(await founder.membership.serveForwarded(forged, ben.peerId))).toBe(

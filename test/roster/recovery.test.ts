@@ -332,14 +332,12 @@ describe('performing a recovery', () => {
     const pair = chainWith([admit(ben), promote(ben)]);
     const hosts = new Hosts();
     const { recovery, roster, lines } = await hosts.up(ben, undefined, pair);
-    expect((await refusalOf(roster.admit(cyd.peerId, { role: 'persistent' }))).code).toBe(
-      'NOT_SUPPORTED',
-    );
+    expect((await refusalOf(roster.propose(admit(cyd)))).code).toBe('NOT_SUPPORTED');
     const result = await recovery.recover([ben.peerId], 'ada burnt down');
     const voters = ids(ben);
     expect(result).toEqual({ state: 'done', voters, epoch: 3, waitingFor: [], needless: false });
     expect([roster.view.voters, roster.view.recoveries]).toEqual([voters, [3]]);
-    await roster.admit(cyd.peerId, { role: 'persistent' });
+    await roster.propose(admit(cyd));
     const audit = lines.filter((line) => line.startsWith('warn')).join('\n');
     expect(audit).toContain('ada burnt down');
     expect(audit).toContain(`"oldVoters":${JSON.stringify(pair.view.voters)}`);
@@ -512,7 +510,7 @@ describe('after a recovery', () => {
     const b = await openNode(ben, { entries: bytesOf(four) });
     await b.roster.consentTo(ids(ben));
     await b.roster.extend([recoveryAfter(four, [ben]).bytes]);
-    await b.roster.admit(fay.peerId, { role: 'observer' });
+    await b.roster.propose(admit(fay, { role: 'observer' }));
     const late = await openNode(ada, { entries: bytesOf(four) });
     const [, refused] = await exchanged(b, late);
     expect(refused).toMatchObject({ code: 'RECOVERY_UNCONFIRMED' });

@@ -458,6 +458,6 @@ describe('several hosts', () => {
 
 test('a sole voter makes two simultaneous removals of one host once', async () => {
   const { roster } = await openNode(ada, { entries: bytesOf(chainWith([admit(ben)])) });
-  const entries = await Promise.all([roster.remove(ben.peerId), roster.remove(ben.peerId)]);
+  const entries = await Promise.all([roster.propose(remove(ben)), roster.propose(remove(ben))]);
   expect(entries.map(({ body }) => body.epoch)).toEqual([2, 2]);
 });

@@ -16,6 +16,7 @@ import {
   chainWith,
   codeOf,
   cyd,
+  demote,
   dov,
   entryAfter,
   epoch,
@@ -74,9 +75,9 @@ describe('opening the roster service', () => {
   test('P2 restores all acknowledged entries after a restart', async () => {
     const synced: boolean[] = [];
     const { roster, disk } = await openNode(ada, { store: watched(synced) });
-    await roster.admit(ben.peerId, { role: 'persistent', name: 'host-b' });
-    await roster.remove(ben.peerId);
-    await roster.admit(cyd.peerId, { role: 'observer', noVoter: true });
+    await roster.propose(admit(ben, { name: 'host-b' }));
+    await roster.propose(remove(ben));
+    await roster.propose(admit(cyd, { role: 'observer', noVoter: true }));
     const { roster: later } = await openNode(ada, { disk, genesis: null });
     expect(later.view.head).toEqual(roster.view.head);
     expect(later.view.members).toEqual(roster.view.members);
@@ -133,7 +134,7 @@ describe('opening the roster service', () => {
 
   test('E2 appends an entry that was signed before a crash, and signs no other one', async () => {
     const { disk, roster } = await openNode(ada);
-    await roster.admit(ben.peerId, { role: 'persistent' });
+    await roster.propose(admit(ben));
     const head = roster.view.head;
     const [entryKey] = [...disk.keys()].filter((key) => key.includes('entry/'));
     disk.delete(entryKey!);
@@ -146,15 +147,15 @@ describe('opening the roster service', () => {
 
   test('E3 signs nothing while entries that it had signed are missing', async () => {
     const { disk, roster } = await openNode(ada);
-    for (const who of [ben, cyd, dov]) await roster.admit(who.peerId, { role: 'persistent' });
+    for (const who of [ben, cyd, dov]) await roster.propose(admit(who));
     const entries = bytesOf(roster.chain);
     for (const key of disk.keys()) if (key.includes('entry/')) disk.delete(key);
     const { roster: later } = await openNode(ada, { disk, genesis: null });
     expect(later.view.epoch).toBe(0);
-    const error = await refusalOf(later.admit(eve.peerId, { role: 'persistent' }));
+    const error = await refusalOf(later.propose(admit(eve)));
     expect([error.code, later.view.epoch]).toEqual(['CONFLICT', 0]);
     await later.extend(entries);
-    const { body } = await later.admit(eve.peerId, { role: 'persistent' });
+    const { body } = await later.propose(admit(eve));
     expect(body.epoch).toBe(4);
   });
 });
@@ -181,10 +182,10 @@ describe('roster changes', () => {
   test('by a node that is not a voter are refused', async () => {
     const { roster } = await openNode(ben, { entries: bytesOf(chainWith([admit(ben)])) });
     for (const work of [
-      () => roster.admit(cyd.peerId, { role: 'persistent' }),
-      () => roster.remove(ada.peerId),
-      () => roster.promote(ben.peerId),
-      () => roster.demote(ada.peerId),
+      () => roster.propose(admit(cyd)),
+      () => roster.propose(remove(ada)),
+      () => roster.propose(promote(ben)),
+      () => roster.propose(demote(ada)),
     ]) {
       expect((await refusalOf(work())).code).toBe('NOT_A_VOTER');
     }
@@ -192,7 +193,7 @@ describe('roster changes', () => {
 
   test('can neither remove nor demote the only voter', async () => {
     const { roster } = await openNode(ada, { entries: bytesOf(chainWith([admit(ben)])) });
-    for (const work of [() => roster.remove(ada.peerId), () => roster.demote(ada.peerId)]) {
+    for (const work of [() => roster.propose(remove(ada)), () => roster.propose(demote(ada))]) {
       const error = await refusalOf(work());
       expect(error.code).toBe('REFUSED_BY_POLICY');
       expect(error.why).toContain('only voter');
@@ -203,7 +204,7 @@ describe('roster changes', () => {
 
   test('cannot add a second voter without an election', async () => {
     const { roster } = await openNode(ada, { entries: bytesOf(chainWith([admit(ben)])) });
-    expect((await refusalOf(roster.promote(ben.peerId))).code).toBe('NOT_SUPPORTED');
+    expect((await refusalOf(roster.propose(promote(ben)))).code).toBe('NOT_SUPPORTED');
     expect(roster.view.voters).toEqual([ada.peerId]);
   });
 
@@ -211,7 +212,7 @@ describe('roster changes', () => {
     const entries = bytesOf(chainWith([admit(ben), admit(cyd), promote(ben), promote(cyd)]));
     const { roster } = await openNode(ada, { entries });
     expect(roster.canCertify).toBe(false);
-    const error = await refusalOf(roster.admit(dov.peerId, { role: 'persistent' }));
+    const error = await refusalOf(roster.propose(admit(dov)));
     expect(error.code).toBe('NOT_SUPPORTED');
     expect(roster.view.epoch).toBe(4);
   });
@@ -230,7 +231,7 @@ describe('roster changes', () => {
     const base = chainWith([]);
     const entry = entryAfter(base, admit(ben), { body: { term: term(7) } });
     const { roster } = await openNode(ada, { entries: [entry.bytes] });
-    const { body } = await roster.admit(cyd.peerId, { role: 'persistent' });
+    const { body } = await roster.propose(admit(cyd));
     expect([body.epoch, body.term]).toEqual([2, 7]);
   });
 
@@ -240,10 +241,10 @@ describe('roster changes', () => {
     const heard: number[] = [];
     roster.onChange((view) => heard.push(view.epoch));
     broken = true;
-    const error = await refusalOf(roster.admit(ben.peerId, { role: 'persistent' }));
+    const error = await refusalOf(roster.propose(admit(ben)));
     expect([error.code, roster.view.epoch]).toEqual(['DISK_FAILED', 0]);
     broken = false;
-    await roster.admit(cyd.peerId, { role: 'persistent' });
+    await roster.propose(admit(cyd));
     expect([roster.view.epoch, heard]).toEqual([1, [1]]);
     const { roster: later } = await openNode(ada, { disk, genesis: null });
     expect(later.view.members.has(cyd.peerId)).toBe(true);
@@ -253,13 +254,13 @@ describe('roster changes', () => {
     const { roster, disk } = await openNode(ada);
     const others = [ben, cyd, dov, eve, fay];
     const entries = await Promise.all(
-      others.map(({ peerId }) => roster.admit(peerId, { role: 'persistent' })),
+      others.map(({ peerId }) => roster.propose(admit({ peerId }))),
     );
     expect(entries.map((entry) => entry.body.epoch)).toEqual([1, 2, 3, 4, 5]);
     const twice = await Promise.allSettled([
-      roster.remove(ben.peerId),
-      roster.remove(ben.peerId),
-      roster.remove(ben.peerId),
+      roster.propose(remove(ben)),
+      roster.propose(remove(ben)),
+      roster.propose(remove(ben)),
     ]);
     expect(twice.map((each) => each.status)).toEqual(['fulfilled', 'fulfilled', 'fulfilled']);
     expect((await openNode(ada, { disk, genesis: null })).roster.view.epoch).toBe(6);
@@ -280,14 +281,14 @@ describe('the roster service with an election', () => {
   test('lets each voter change the roster through the leader', async () => {
     const { nodes } = await cluster();
     expect(nodes.map((roster) => roster.canCertify)).toEqual([true, false, false]);
-    const { body } = await nodes[1]!.admit(dov.peerId, { role: 'persistent' });
+    const { body } = await nodes[1]!.propose(admit(dov));
     expect(body).toMatchObject({ epoch: 5, change: { kind: 'admit', peer: dov.peerId } });
-    await nodes[2]!.promote(dov.peerId);
-    await nodes[0]!.demote(ben.peerId);
+    await nodes[2]!.propose(promote(dov));
+    await nodes[0]!.propose(demote(ben));
     for (const { view } of nodes) {
       expect([view.epoch, view.voters]).toEqual([7, [ada, cyd, dov].map((s) => s.peerId).sort()]);
     }
-    expect((await refusalOf(nodes[1]!.remove(dov.peerId))).code).toBe('NOT_A_VOTER');
+    expect((await refusalOf(nodes[1]!.propose(remove(dov)))).code).toBe('NOT_A_VOTER');
   });
 
   test('P2 accepts other entries while signatures are being collected', async () => {
@@ -300,23 +301,23 @@ describe('the roster service with an election', () => {
       await nodes[1]!.extend([other.bytes]);
       await nodes[2]!.extend([other.bytes]);
     };
-    const { body } = await leader.admit(dov.peerId, { role: 'persistent' });
+    const { body } = await leader.propose(admit(dov));
     expect([meanwhile, body.epoch, leader.view.epoch]).toEqual([1, 6, 6]);
   });
 
   test('passes on errors from the membership rules and from the election', async () => {
     const { election, nodes } = await cluster();
-    expect((await refusalOf(nodes[1]!.admit(cyd.peerId, { role: 'observer' }))).code).toBe(
+    expect((await refusalOf(nodes[1]!.propose(admit(cyd, { role: 'observer' })))).code).toBe(
       'CONFLICT',
     );
     election.leader = undefined;
-    expect((await refusalOf(nodes[1]!.remove(cyd.peerId))).code).toBe('NO_LEADER');
+    expect((await refusalOf(nodes[1]!.propose(remove(cyd)))).code).toBe('NO_LEADER');
   });
 
   test('refuses changes, with the reason, after elections are disabled', async () => {
     const { nodes } = await cluster();
     nodes[0]!.useCertifier(undefined);
-    const error = await refusalOf(nodes[0]!.remove(cyd.peerId));
+    const error = await refusalOf(nodes[0]!.propose(remove(cyd)));
     expect([error.code, nodes[0]!.canCertify]).toEqual(['NOT_SUPPORTED', false]);
     expect(error.message).toContain('leader election is disabled');
     expect(error.why).toContain('2 of 3 voters');
@@ -326,7 +327,7 @@ describe('the roster service with an election', () => {
   test('refuses changes with a custom error if one is set', async () => {
     const { nodes } = await cluster();
     nodes[0]!.useCertifier(undefined, () => new BzzzError('NOT_SUPPORTED', 'restored'));
-    expect((await refusalOf(nodes[0]!.demote(ada.peerId))).message).toBe('restored');
+    expect((await refusalOf(nodes[0]!.propose(demote(ada)))).message).toBe('restored');
   });
 });
 
@@ -391,7 +392,7 @@ describe('the write queue of the roster', () => {
       await new Promise((resolve) => setTimeout(resolve, 20));
       seen.push(roster.view.epoch);
     });
-    await Promise.all([slow, roster.admit(cyd.peerId, { role: 'persistent' })]);
+    await Promise.all([slow, roster.propose(admit(cyd))]);
     expect(seen).toEqual([0, 0, 0]);
     expect(roster.view.epoch).toBe(1);
   });
@@ -411,9 +412,9 @@ describe('the write queue of the roster', () => {
 
   test('waits for pending writes when it closes', async () => {
     const { roster, disk } = await openNode(ada);
-    const admitted = roster.admit(ben.peerId, { role: 'persistent' });
+    const admitted = roster.propose(admit(ben));
     await roster.close();
-    expect((await refusalOf(roster.remove(ben.peerId))).code).toBe('INTERRUPTED');
+    expect((await refusalOf(roster.propose(remove(ben)))).code).toBe('INTERRUPTED');
     expect((await admitted).body.epoch).toBe(1);
     const key = [...disk.keys()].find((each) => each.includes('entry/'))!;
     expect(decodeEntry(roster.view.clusterId, disk.get(key)!).body.epoch).toBe(1);

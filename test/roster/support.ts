@@ -49,12 +49,14 @@ export const genesisOf = (salt = 'lab', founder: Signer = ada): Genesis =>
     founderName: 'host-a',
   });
 
-export const admit = (who: Signer, extra: Partial<Extract<Change, { kind: 'admit' }>> = {}) =>
+type Host = Pick<Signer, 'peerId'>;
+
+export const admit = (who: Host, extra: Partial<Extract<Change, { kind: 'admit' }>> = {}) =>
   ({ kind: 'admit', peer: who.peerId, role: 'persistent', noVoter: false, ...extra }) as const;
-export const remove = (who: Signer) =>
+export const remove = (who: Host) =>
   ({ kind: 'remove', peer: who.peerId, reason: 'removed' }) as const;
-export const promote = (who: Signer) => ({ kind: 'promote', peer: who.peerId }) as const;
-export const demote = (who: Signer) => ({ kind: 'demote', peer: who.peerId }) as const;
+export const promote = (who: Host) => ({ kind: 'promote', peer: who.peerId }) as const;
+export const demote = (who: Host) => ({ kind: 'demote', peer: who.peerId }) as const;
 
 export function bodyAfter(chain: Chain, change: Change, extra: Partial<EntryBody> = {}): EntryBody {
   const { view } = chain;
