@@ -37,8 +37,8 @@ export function conflictText(
               before: localTerms,
               after: terms,
               ...warningsField({
-                allow: terms.allow ?? [],
-                ...(terms.guard && { guard: terms.guard }),
+                allow: terms?.allow ?? [],
+                ...(terms?.guard && { guard: terms.guard }),
                 suite: key.suite,
               }),
             },
