@@ -189,7 +189,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
       unknown: [],
       lacking: [],
     }),
-    'GET /v1/ca/:key/lists': () => ({ newest: null, unmerged: [], revokedKeys: [] }),
+    'GET /v1/ca/:key/lists': () => ({ newest: null, unmerged: [] }),
     'POST /v1/ca/:key/lists': () => ({ isNew: true, floor: '0' }),
     'GET /v1/ca/:key': () => authority,
     'POST /v1/ca/:key/adopt': () => ({ ...authority, warnings: [] }),

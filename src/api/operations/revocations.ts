@@ -95,9 +95,7 @@ const revoke = operation({
 
 const getLists = operation({
   summary: "Get a managed CA's signed revocation lists on this host",
-  description:
-    'Returns the `newest` list and any `unmerged` lists with further entries in base64, and ' +
-    'hashes of the `revokedKeys`.',
+  description: 'Returns the `newest` list and any `unmerged` lists with further entries in base64.',
   ...READS_CA,
   budget: API_BUDGETS.read,
   retry: 'always',
@@ -105,16 +103,11 @@ const getLists = operation({
   response: z.strictObject({
     newest: listField.nullable(),
     unmerged: z.array(listField).meta({ description: 'Lists with entries that the newest lacks' }),
-    revokedKeys: z
-      .array(z.string())
-      .meta({ description: 'Hashes of the public keys that this host refuses to certify' }),
   }),
   async run({ node }, call) {
     const { state } = await calledAuthority(node, call);
-    const revokedKeys = [...(await state.revokedKeys.all()).keys()];
     const { lists, newest } = state.lists.state;
     return {
-      revokedKeys,
       newest: newest ? toBase64(newest.encoded) : null,
       unmerged: lists.filter((list) => list !== newest).map(({ encoded }) => toBase64(encoded)),
     };

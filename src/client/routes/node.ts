@@ -572,7 +572,7 @@ export interface NodeRoutes {
   };
   'GET /v1/ca/{key}/lists': {
     path: { key: string };
-    result: { newest: string | null; unmerged: string[]; revokedKeys: string[] };
+    result: { newest: string | null; unmerged: string[] };
   };
   'POST /v1/ca/{key}/lists': {
     path: { key: string };
