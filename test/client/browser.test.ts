@@ -68,14 +68,14 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
     const derive = (...args: readonly unknown[]) =>
       page.evaluate(`import('/connector/addresses-browser.js').then((module) =>
         module.deriveAddress(...${JSON.stringify(args)}))`);
-    for (const [chain, suite, format] of [
-      ['ethereum', 'ecdsa-secp256k1', 'xpub'],
-      ['taproot', 'secp256k1-tr', 'xpub'],
-      ['solana', 'ed25519', 'pem'],
+    for (const [chain, suite] of [
+      ['ethereum', 'ecdsa-secp256k1'],
+      ['taproot', 'secp256k1-tr'],
+      ['solana', 'ed25519'],
     ] as const) {
       const key = await mock.createKey(chain, { suite });
       const address = await mock.exportKey(chain, chain, { path: 'm/0/7' });
-      for (const one of [key, await mock.exportKey(chain, format)])
+      for (const one of chain === 'solana' ? [key] : [key, await mock.exportKey(chain, 'xpub')])
         expect(await derive(chain, one, 'm/0/7')).toBe(address);
       await expect(derive(chain, key, "m/0'")).rejects.toThrow('hardened');
     }

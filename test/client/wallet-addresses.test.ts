@@ -2,7 +2,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { ED25519_TORSION_SUBGROUP, ed25519 } from '@noble/curves/ed25519.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
-import { base58 } from '@scure/base';
 import { HDKey } from '@scure/bip32';
 import { NETWORK, p2tr, TEST_NETWORK } from '@scure/btc-signer';
 import { describe, expect, it } from 'vitest';
@@ -34,8 +33,8 @@ describe.each(CHAINS)('%s', (chain) => {
 
   it.each(['m', 'm/5', 'm/0/7', 'm/0/8', 'm/1/7'])('has the exported address at %s', (path) => {
     const windows = `\ufeff${text.replaceAll('\n', '\r\n')}`;
-    const saved = [view, text, ` ${text.trim()}`, windows, Buffer.from(windows, 'utf16le')];
-    if (chain === 'solana') saved.push(exported('solana'));
+    const texts = [text, ` ${text.trim()}`, windows, Buffer.from(windows, 'utf16le')];
+    const saved = chain === 'solana' ? [view] : [view, ...texts];
     const address = exported(chain, { path }).trim();
     for (const one of saved) expect(deriveAddress(chain, one, path)).toBe(address);
   });
@@ -43,7 +42,7 @@ describe.each(CHAINS)('%s', (chain) => {
   it('has the public key that signs, which the caller may overwrite', () => {
     for (const path of [[], [], [0, 7], [0, 7]]) {
       const { publicKey, internalKey } = deriveKey(key, path);
-      const derived = derivePublicKey(chain, text, ['m', ...path].join('/'));
+      const derived = derivePublicKey(chain, view, ['m', ...path].join('/'));
       expect(derived).toEqual({
         publicKey: suiteOf(key.suite).publicKeyBytes(publicKey),
         internalKey,
@@ -72,7 +71,7 @@ describe.each(CHAINS)('%s', (chain) => {
     [7, 'decimal indices'],
     [undefined, 'decimal indices'],
   ])('rejects the path %j', (path, problem) => {
-    expect(() => deriveAddress(chain, text, path as string)).toThrow(problem);
+    expect(() => deriveAddress(chain, view, path as string)).toThrow(problem);
   });
 
   it('rejects anything else as a key', () => {
@@ -158,13 +157,21 @@ it.each(['ethereum', 'taproot'] as const)('rejects a wrong xpub for %s', (chain)
   expect(derive(text.replace(/.\n/, ''))).toThrow('mistyped or incomplete');
 });
 
+it.each(['pem', 'solana'] as const)('rejects a %s export, which may be a derived key', (format) => {
+  const text = walletOf('solana').exported(format, { path: 'm/0' });
+  for (const key of [text, Buffer.from(text)]) {
+    for (const derive of [deriveAddress, derivePublicKey])
+      expect(() => derive('solana', key, 'm/7')).toThrow('Solana needs a key object');
+  }
+});
+
 it('rejects points outside the group', () => {
   const { BASE } = ed25519.Point;
   const mixed = BASE.add(ed25519.Point.fromHex(ED25519_TORSION_SUBGROUP[1]!)).toHex();
   for (const point of [...ED25519_TORSION_SUBGROUP, mixed, `02${'00'.repeat(31)}`, 'ff'.repeat(32)])
-    expect(() => deriveAddress('solana', base58.encode(fromHex(point)!), 'm')).toThrow(
-      'not a point',
-    );
+    expect(() =>
+      deriveAddress('solana', { ...walletOf('solana').view, publicKey: point }, 'm'),
+    ).toThrow('not a point');
   const publicKey = Uint8Array.of(2, ...new Uint8Array(32));
   const xpub = encodeXpub({ publicKey, chainCode: new Uint8Array(32) }, []);
   expect(() => deriveAddress('ethereum', xpub, 'm')).toThrow('not a point');
@@ -180,7 +187,7 @@ it('rejects a private key without quoting it', () => {
 });
 
 it('rejects an unknown chain, and a network for a chain without one', () => {
-  const { text } = walletOf('solana');
-  expect(() => deriveAddress('bitcoin' as Chain, text, 'm')).toThrow('invalid chain');
-  expect(() => deriveAddress('solana', text, 'm', { network: 'testnet' })).toThrow('every network');
+  const { view } = walletOf('solana');
+  expect(() => deriveAddress('bitcoin' as Chain, view, 'm')).toThrow('invalid chain');
+  expect(() => deriveAddress('solana', view, 'm', { network: 'testnet' })).toThrow('every network');
 });

@@ -27,8 +27,8 @@ export type { BitcoinNetwork };
 export type Chain = 'ethereum' | 'solana' | 'taproot';
 
 /**
- * A key as `key` and `createKey` return it, or the text or file contents that `bzzz key export`
- * writes without `--path`: an xpub for Ethereum and Taproot, and PEM or an address for Solana.
+ * A key as `key` and `createKey` return it, or for Ethereum and Taproot, the xpub that
+ * `bzzz key export` writes without `--path`, as text or file contents.
  */
 export type AddressKey = KeyFields | string | Uint8Array;
 

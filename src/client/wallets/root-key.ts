@@ -1,5 +1,5 @@
 /**
- * Reads the root of a key tree from a key object, or from the output of `bzzz key export`. An
+ * Reads the root of a key tree from a key object, or from an xpub. An
  * address from a wrong root looks valid and cannot be spent from, so this file rejects every wrong
  * input that it can detect. Its errors never quote the input, which may be a private key.
  * @module
@@ -7,7 +7,7 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { equalBytes } from '@noble/curves/utils.js';
-import { base58, base64, hex } from '@scure/base';
+import { hex } from '@scure/base';
 import { BzzzError } from '../../base/errors.ts';
 import type { BitcoinNetwork } from '../../formats/types.ts';
 import { decodeXpub } from '../../formats/wallet-addresses.ts';
@@ -26,12 +26,8 @@ export interface Root extends ExtendedKey {
   readonly network?: BitcoinNetwork | undefined;
 }
 
-/** An exported key has about 120 characters. Decoding Base58 takes quadratic time. */
+/** An xpub has 111 characters. Decoding Base58 takes quadratic time. */
 const MAX_TEXT_LENGTH = 1_024;
-/** The SubjectPublicKeyInfo of an Ed25519 key (RFC 8410 §4) has a fixed prefix of 12 bytes. */
-const ED25519_PEM =
-  /^-----BEGINPUBLICKEY-----MCowBQYDK2VwAyEA([A-Za-z0-9+/]{43}=)-----ENDPUBLICKEY-----$/;
-const BASE58_ADDRESS = /^[1-9A-HJ-NP-Za-km-z]{32,44}$/;
 const PUBLIC_KEY_HEX: Readonly<Record<DerivationSuiteName, RegExp>> = {
   'ecdsa-secp256k1': /^[0-9a-f]{66}$/i,
   'secp256k1-tr': /^[0-9a-f]{64}$/i,
@@ -39,9 +35,12 @@ const PUBLIC_KEY_HEX: Readonly<Record<DerivationSuiteName, RegExp>> = {
 };
 
 function invalidKey(suite: DerivationSuiteName, problem: string): BzzzError {
-  const format = suite === 'ed25519' ? 'pem' : 'xpub';
+  const command =
+    suite === 'ed25519'
+      ? '`bzzz key show NAME --json` prints it, after JSON.parse'
+      : '`bzzz key export NAME --format xpub` prints it without --path';
   return new BzzzError('BAD_REQUEST', `invalid key: ${problem}`, {
-    hint: `pass a key of the suite ${suite}, as \`key()\` returns it or as \`bzzz key export NAME --format ${format}\` prints it without --path`,
+    hint: `pass a key of the suite ${suite}, as \`key()\` returns it or as ${command}`,
   });
 }
 
@@ -84,24 +83,15 @@ function fromXpub(suite: DerivationSuiteName, text: string): Root {
   return { publicKey, chainCode, negate: false, tweak: 0n, network };
 }
 
-function fromEd25519Text(text: string): Root {
-  const suite = 'ed25519';
-  const pem = ED25519_PEM.exec(text)?.[1];
-  // The last digit of Base64 has two unused bits, which must be zero.
-  const fromPem = pem !== undefined && /[AEIMQUYcgkosw048]=$/.test(pem) && base64.decode(pem);
-  const groupKey = fromPem || (BASE58_ADDRESS.test(text) ? base58.decode(text) : undefined);
-  if (groupKey?.length !== 32)
-    throw invalidKey(suite, 'expected an Ed25519 public key in PEM, or a Solana address');
-  return rootOf({ suite, keyId: '', groupKey });
-}
-
 function fromText(suite: DerivationSuiteName, text: string): Root {
   if (text.length > MAX_TEXT_LENGTH)
     throw invalidKey(suite, 'the text is too long for a public key');
   // This also removes a byte order mark.
   const compact = text.replaceAll(/\s/g, '');
   if (/^[xt]prv|PRIVATEKEY/.test(compact)) throw invalidKey(suite, 'it is a private key');
-  return suite === 'ed25519' ? fromEd25519Text(compact) : fromXpub(suite, compact);
+  if (suite !== 'ed25519') return fromXpub(suite, compact);
+  // A derived key's PEM or address looks like the root's.
+  throw invalidKey(suite, 'Solana needs a key object, because an export may be a derived key');
 }
 
 /** A result has the fields of a key, but the public key of its path. @throws BAD_REQUEST. */

@@ -113,7 +113,7 @@ export function exportPublicKey(
   }
 }
 
-/** The root is exempt, because `deriveAddress` takes its Solana address. */
+/** The root is exempt, because its address also serves to identify the key. */
 function checkSpendable({ name, suite, allow }: PublicKey, path: DerivationPath): void {
   if (path.length === 0 || (allow?.some((rule) => allowsPath(rule, suite, path)) ?? true)) return;
   throw new BzzzError(
