@@ -36,7 +36,7 @@ export const serialsField = z.array(text(64)).max(CA_LIMITS.serialsPerRequest).d
   description: 'Lowercase hex without leading zero bytes for X.509, and decimal for SSH',
 });
 export const reasonField = z.enum(ROUTINE_REASONS).optional().meta({
-  description: "Marks the revocation as routine. Otherwise ACME refuses the certificates' keys.",
+  description: "Marks the revocation as routine. Otherwise the CA refuses the certificates' keys.",
 });
 
 export const revokeRequest = z.strictObject({

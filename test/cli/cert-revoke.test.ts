@@ -356,7 +356,7 @@ describe('the removal of a user', () => {
     const kept = [await issue('bob', ['server', 'client'])];
     await issue('eve');
     expect(await remove('bob')).toMatchObject({
-      problems: [expect.stringContaining(kept[0]!)],
+      problems: [expect.stringMatching(`${kept[0]}.*new private keys`)],
       certificates: [{ ca: 'tls', revoked: expect.arrayContaining(clients), kept }],
     });
     expect(revoked()).toEqual(clients.sort());
@@ -428,12 +428,16 @@ describe('the removal of a user', () => {
     expect((await remove('bob')).problems).toEqual(['only one host listed its CAs']);
   });
 
-  it('fails on a retired CA only if it has a valid certificate of the user', async () => {
+  it('fails on a retired CA only if it has a valid client certificate of the user', async () => {
     const { lab, issue, remove } = await setUp();
     await issue('bob');
+    const server = await issue('eve', ['server']);
     lab.key = { ...lab.key, isRetired: true };
     for (const host of lab.hosts) await host.authorities.keysChanged();
     expect((await remove('bob')).problems).toEqual([expect.stringContaining('is retired')]);
-    expect((await remove('eve')).problems).toEqual([]);
+    expect(await remove('eve')).toMatchObject({
+      problems: [],
+      warnings: [expect.stringContaining(server)],
+    });
   });
 });

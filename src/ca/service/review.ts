@@ -65,7 +65,8 @@ export class Reviewer {
       this.#leaf(message, leaf.serial, basis, { source, via, by: caller });
     if (listener) return clear({ kind: 'maintenance' }, 'listener', '');
     if (claim?.kind !== 'acme') {
-      // The requester may have missed a routine reason, and its refusal would end the request.
+      // The serving host skips this check: it may not know that the revocation was routine, and
+      // its refusal would fail the request.
       if (via !== this.#deps.self) await this.#checkKey(message);
       return clear({ kind: 'manual' }, 'manual', by);
     }

@@ -1,7 +1,7 @@
 /**
  * Revokes the client certificates of removed users on every managed CA. A valid server certificate
- * fails the command instead, so that a removal stops no service. The client does this, and not each host, because
- * a guarded CA needs an administrator's signed request.
+ * fails the command instead, so that a removal stops no service. The client does this, and not each
+ * host, because a guarded CA needs an administrator's signed request.
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -57,16 +57,16 @@ async function revokeOn(
   if ((await confirmedStatus(ca)).isRetired) {
     // Its holders may be permanently lost, which must not fail every later removal.
     report.warnings.push(...searchProblems(ca, isComplete, []));
-    const valid = entries.filter(({ state }) => state !== 'revoked');
-    if (valid.length > 0)
-      report.problems.push(
-        `CA ${name} is retired and cannot revoke ${entriesText(valid)}, so make your servers stop trusting it`,
-      );
+    const advice = (valid: typeof entries): string =>
+      `CA ${name} is retired and cannot revoke ${entriesText(valid)}, so make your servers and clients stop trusting it`;
+    const valid = others.filter(({ state }) => state !== 'revoked');
+    if (valid.length > 0) report.problems.push(advice(valid));
+    if (kept.length > 0) report.warnings.push(advice(kept));
     return;
   }
   if (kept.length > 0)
     report.problems.push(
-      `these server certificates of CA ${name} are valid, and may also work as client certificates: ${entriesText(kept)}; replace them, and run \`bzzz cert revoke --ca ${name} --user NAME\``,
+      `these server certificates of CA ${name} are valid, and may also work as client certificates: ${entriesText(kept)}; replace them with certificates for new private keys, and run \`bzzz cert revoke --ca ${name} --user NAME\``,
     );
   let disputed = others;
   if (others.length > 0) {
