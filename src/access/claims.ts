@@ -59,18 +59,23 @@ export function oidcCredential(
   };
 }
 
-/** Issuers at which anyone can run a job. Others may be private, or have other claims for the owner. */
-export const PUBLIC_ISSUERS: readonly string[] = [
+/** Issuers at which anyone can run a job. */
+const PUBLIC_ISSUERS: readonly string[] = [
   'https://token.actions.githubusercontent.com',
   'https://gitlab.com',
   'https://agent.buildkite.com',
 ];
 
+/** The claim `iss` restricts nothing. An administrator adds it to declare that an issuer is private. */
+const hasOwner = ({ issuer, claims }: OidcCredential): boolean =>
+  claims.some(([name]) => namesOwner(name) || (name === 'iss' && !PUBLIC_ISSUERS.includes(issuer)));
+
 /** Returns the user's workload credentials that other customers of their issuer can match too. */
 export const ownerlessCredentials = ({ credentials }: User): readonly OidcCredential[] =>
-  credentials
-    .filter((one) => one.type === 'oidc')
-    .filter(({ claims }) => !claims.some(([name]) => namesOwner(name)));
+  credentials.filter((one) => one.type === 'oidc').filter((one) => !hasOwner(one));
+
+export const ownerClaimAdvice = (issuer: string): string =>
+  `--claim repository_id=ID or --claim sub=ID${PUBLIC_ISSUERS.includes(issuer) ? '' : `, or --claim iss=${issuer} if only your own jobs run there`}`;
 
 export const addOwnerAdvice = (user: string, issuer: string): string =>
-  `run \`bzzz user edit ${user} --remove-credential ${issuer} --issuer ${issuer}\` with the same claims and one that names the owner, such as --claim repository_id=ID or --claim sub=ID`;
+  `run \`bzzz user edit ${user} --remove-credential ${issuer} --issuer ${issuer}\` with the same claims and one that names the owner, such as ${ownerClaimAdvice(issuer)}`;

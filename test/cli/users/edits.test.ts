@@ -7,6 +7,7 @@ import { fingerprintOfKey } from '../../../src/access/ssh-signature.ts';
 import type { User } from '../../../src/access/types.ts';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { D } from '../../../src/base/setting.ts';
+import { resolveDraft } from '../../../src/cli/commands/users/draft.ts';
 import {
   addUser,
   applyFile,
@@ -78,19 +79,35 @@ describe('adding and editing users', () => {
     expect(findUser(attic.head.list, 'cy')).toMatchObject({ allow });
   });
 
-  it('warns when a workload that anyone can match gains rights, until it names its owner', async () => {
+  it('refuses a workload without an owner, unless it marks a private issuer', async () => {
+    const { ada } = lab();
+    const add = (issuer: string, ...more: [string, string][]) => {
+      const credentials = [oidcCredential(issuer, undefined, [['ref', 'main'], ...more])];
+      return ada.run(addUser(user('ci', { credentials, may: ['read'] })));
+    };
+    const [own, shared] = ['https://ci.test', 'https://gitlab.com'];
+    await expect(add(own)).rejects.toThrow('anyone who can run a job');
+    await expect(add(shared, ['iss', shared])).rejects.toThrow('anyone who can run a job');
+    await add(own, ['iss', own]);
+    expect(ada.reviewed.map(({ warnings }) => warnings)).toEqual([[]]);
+  });
+
+  it('gives a stored workload without an owner no new rights', async () => {
     const { ada } = lab();
     const issuer = 'https://ci.test';
     const job = (...more: [string, string][]) => ({
       credentials: [oidcCredential(issuer, undefined, [['ref', 'main'], ...more])],
     });
-    await ada.run(addUser(user('ci', { ...job(), may: ['read'] })));
-    await ada.run(editUser('ci', { add: { may: ['write'] } }));
-    await ada.run(addUser(signer('cy')));
-    const remove = { credentials: [issuer] };
-    await ada.run(editUser('ci', { add: job(['repository_id', '42']), remove }));
-    const warning = [expect.stringContaining('may be able to log in as ci')];
-    expect(ada.reviewed.map(({ warnings }) => warnings)).toEqual([warning, warning, [], []]);
+    const current = firstList([admin('ada'), user('ci', { ...job(), may: ['read'] })]);
+    const edit = (fields: Partial<User>) => {
+      const users = current.list.users.map((one) => (one.admin ? one : { ...one, ...fields }));
+      return resolveDraft(ada, ada.hosts, current, { ...current.list, users });
+    };
+    await edit({});
+    await edit({ may: [] });
+    await edit({ ...job(['repository_id', '42']), may: ['write'] });
+    for (const fields of [{ may: ['write'] }, { admin: true, may: [] }])
+      await expect(edit(fields)).rejects.toThrow('anyone who can run a job');
   });
 
   it('exports and applies a person with only the claim oid, without a change', async () => {

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { addOwnerAdvice, ownerlessCredentials } from '../../../access/claims.ts';
 import { createList, type SignedList } from '../../../access/list.ts';
 import { credentialText } from '../../../access/list-rules.ts';
 import {
@@ -111,12 +110,6 @@ export async function resolveDraft(
     warnings.push(...missingSlashes(gained), ...sharedPrefixes(gained, draft));
     return checkGrants(user, additions(stored && findUser(stored, user.name), gained), keys);
   });
-  for (const user of draft.users) {
-    const old = current && findUser(current.list, user.name);
-    const { credentials, may, allow } = additions(old, user);
-    const gains = credentials.length + may.length + allow.length > 0 || (user.admin && !old?.admin);
-    if (gains) warnings.push(...ownerlessWarnings(user));
-  }
   for (const [name, id] of losingApprovers) {
     const needed = findKey(answers, name, id)?.guard?.approvals ?? 0;
     const left = approvers(draft.users, name);
@@ -143,12 +136,6 @@ async function checkRebinding(deps: AdminDeps, name: string, keyId: KeyId): Prom
   checkSameKey(name, keyId, deps.knownKeyId?.(name) ?? listed);
 }
 
-const ownerlessWarnings = (user: User): readonly string[] =>
-  ownerlessCredentials(user).map(
-    ({ issuer }) =>
-      `anyone who can run a job at ${issuer} may be able to log in as ${user.name}, because no claim names the job's owner; ${addOwnerAdvice(user.name, issuer)}`,
-  );
-
 const sharedPrefixes = (user: User, { users }: Draft): readonly string[] =>
   prefixesOf(user).flatMap((prefix) =>
     users
@@ -174,6 +161,7 @@ function additions(old: User | undefined, user: User): User {
   const rules = rulesOf(old);
   return {
     ...user,
+    admin: user.admin && !old.admin,
     credentials: user.credentials.filter((one) => !credentials.includes(credentialText(one))),
     may: user.may.filter((text) => !old.may.includes(text)),
     allow: user.allow.filter((pair) => !rules.includes(pair.join('='))),

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { ownerlessCredentials, PUBLIC_ISSUERS } from '../../../access/claims.ts';
+import { addOwnerAdvice, ownerClaimAdvice, ownerlessCredentials } from '../../../access/claims.ts';
 import {
   matchingPrefix,
   parseUserPermission,
@@ -33,7 +33,7 @@ const invalid = (message: string, why: string, hint: string): BzzzError =>
  */
 export function checkGrants(user: User, added: User, keys: ReadonlyMap<string, ClusterKey>): User {
   try {
-    checkOwnerClaims(added);
+    checkOwnerClaims(user, added);
     for (const text of added.may) checkPermission(text, user, keys);
     let { allow } = user;
     for (const name of new Set(added.allow.map(([key]) => key))) {
@@ -50,13 +50,18 @@ export function checkGrants(user: User, added: User, keys: ReadonlyMap<string, C
   }
 }
 
-function checkOwnerClaims(user: User): void {
-  const open = ownerlessCredentials(user).find(({ issuer }) => PUBLIC_ISSUERS.includes(issuer));
+/** A stored credential without an owner stays valid, but its user gains no rights. */
+function checkOwnerClaims(user: User, added: User): void {
+  const [fresh] = ownerlessCredentials(added);
+  const gains = added.admin || added.may.length + added.allow.length > 0;
+  const open = fresh ?? (gains ? ownerlessCredentials(user)[0] : undefined);
   if (open === undefined) return;
   throw invalid(
     `anyone who can run a job at ${open.issuer} could log in`,
     "no claim names the job's owner",
-    'add a claim such as --claim repository_id=ID or --claim sub=ID',
+    fresh
+      ? `add a claim such as ${ownerClaimAdvice(open.issuer)}`
+      : addOwnerAdvice(user.name, open.issuer),
   );
 }
 
