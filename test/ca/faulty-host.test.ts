@@ -218,4 +218,20 @@ describe('an X.509 CA', () => {
       expect(entries).toMatchObject([{ isDisputed: true }]);
     }
   });
+
+  it('cannot revoke or reuse the serial of an adopted root after its renewal', async () => {
+    const lab = await Lab.open({ key: ca.key, formatOf: () => ca.format, sign: ca.sign });
+    const [a, b, c] = lab.hosts;
+    const rootFor = (days: number) => rootFields(ca.key, validityFrom(lab.now, days * DAY_MS));
+    const serial = Uint8Array.of(7);
+    for (const root of [{ ...rootFor(1), serial }, rootFor(2), rootFor(3)])
+      await lab.run(a.ca.importChain([ca.signed(certificateMessage(ca.key, root))]));
+    for (const host of [a, b]) {
+      lab.crash(host);
+      await lab.start(host);
+    }
+    const message = ca.leaf('wiki.lab', { serial });
+    await expect(lab.sign(c, { message }, 'signer')).rejects.toThrow('reserved for a root');
+    await expect(withhold(lab, c, ['07'])).rejects.toThrow("the CA's own root");
+  });
 });

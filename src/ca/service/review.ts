@@ -53,7 +53,7 @@ export class Reviewer {
     const leaf = format.readLeaf(message);
     if (leaf === undefined)
       throw caRefusal('ca', `key ${key.name} is a managed CA, and cannot sign this message`);
-    if (format.x509?.isRootSerial(leaf.serial, chain))
+    if (this.#state.isRootSerial(leaf.serial))
       throw caRefusal('ca', `serial number ${leaf.serial} is reserved for a root certificate`);
     const listener = claim?.kind === 'listener' ? format.x509 : undefined;
     const problem = listener
@@ -77,10 +77,10 @@ export class Reviewer {
 
   /** Checks serials to revoke, and counts the unknown ones. @throws REFUSED_BY_POLICY. */
   admitSerials(requester: Requester, serials: readonly Serial[]): void {
-    const { inventory, lists, revocationTotals, unknownSerials, format, chain } = this.#state;
+    const { inventory, lists, revocationTotals, unknownSerials } = this.#state;
     const { entries } = lists.state;
     const added = [...new Set(serials)].filter((serial) => !entries.has(serial));
-    const root = added.find((serial) => format.x509?.isRootSerial(serial, chain));
+    const root = added.find((serial) => this.#state.isRootSerial(serial));
     if (root) throw caRefusal('ca', `serial number ${root} belongs to the CA's own root`);
     checkListSize(entries.size, entries.size + added.length);
     revocationTotals.check(requester, serials);

@@ -104,11 +104,12 @@ async function searchPeer(
 }
 
 export async function searchCluster(
-  { key, inventory, format, chain }: CaState,
+  state: CaState,
   replication: Replication,
   { self, peers }: Pick<CaDeps, 'self' | 'peers'>,
   search: Search,
 ): Promise<SearchResult> {
+  const { key, inventory, format } = state;
   const { filter, after, limit } = search;
   const silentIn = (responses: ReadonlyMap<PeerId, unknown>): PeerId[] =>
     key.parties.map(({ peerId }) => peerId).filter((peer) => peer !== self && !responses.has(peer));
@@ -123,7 +124,7 @@ export async function searchCluster(
   for (const [serial, reports] of Map.groupBy(reported, (entry) => entry.serial)) {
     if (!format.isSerial(serial)) continue;
     const isDisputed =
-      format.x509?.isRootSerial(serial, chain) ||
+      state.isRootSerial(serial) ||
       inventory.bySerial(serial).length > 0 ||
       new Set(reports.map(factsOf)).size > 1;
     // A faulty peer must not hide an entry by reporting its id with another serial or an early expiry.

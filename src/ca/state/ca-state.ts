@@ -41,6 +41,7 @@ export class CaState {
   #key: ManagedKey;
   #format: CaFormat;
   #chain: Chain | undefined;
+  #firstChain: Chain | undefined;
   #isWaiting = false;
   #savedAtMs: number | undefined;
   #formerKey: ManagedKey | undefined;
@@ -75,9 +76,11 @@ export class CaState {
     const waiting = await deps.kv.get(ROWS.waiting(keyId));
     state.#isWaiting = waiting !== undefined;
     const chain = await deps.kv.get(ROWS.chain(keyId));
+    const firstChain = await deps.kv.get(ROWS.firstChain(keyId));
     try {
       state.#chain = chain && chainRow.decode(chain);
       state.#savedAtMs = waiting && decode('restore time', savedAtSchema, waiting, 16);
+      state.#firstChain = firstChain && chainRow.decode(firstChain);
     } catch (error) {
       deps.log.warn({ keyId, error: errorText(error) }, 'ignored a corrupt CA row');
     }
@@ -117,6 +120,12 @@ export class CaState {
     return this.#formerKey;
   }
 
+  /** Whether revoking this serial could revoke the CA's original root, or a renewed one. */
+  isRootSerial(serial: Serial): boolean {
+    const { x509 } = this.#format;
+    return [this.#chain, this.#firstChain].some((chain) => x509?.isRootSerial(serial, chain));
+  }
+
   onChange(listener: (change: Change) => void): Cancel {
     return this.#listeners.add(listener);
   }
@@ -138,6 +147,12 @@ export class CaState {
         throw new BzzzError('BAD_REQUEST', `SSH CA ${this.#key.name} has no CA certificate`);
       if (this.#chain !== undefined && !isBetter(chain, this.#chain)) return;
       await this.#deps.beforeChain?.(this.#key, chain);
+      if (this.#chain !== undefined && this.#firstChain === undefined) {
+        await kv.put(ROWS.firstChain(this.#key.keyId), chainRow.encode(this.#chain), {
+          sync: true,
+        });
+        this.#firstChain = this.#chain;
+      }
       await kv.put(ROWS.chain(this.#key.keyId), chainRow.encode(chain), { sync: true });
       this.#chain = chain;
       this.#listeners.emit('chain');

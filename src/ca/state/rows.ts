@@ -24,6 +24,8 @@ export const ROWS = {
   /** The date of a revocation that leaves the certificate's key usable. */
   routine: (keyId: KeyId, serial: string) => `${keyId}/routine/${serial}`,
   chain: (keyId: KeyId) => `${keyId}/chain`,
+  /** The first chain that was replaced. Clients may still trust an adopted root after its renewal. */
+  firstChain: (keyId: KeyId) => `${keyId}/first-chain`,
   list: (keyId: KeyId, id: string) => `${keyId}/list/${id}`,
   certificate: (keyId: KeyId, id: string) => `${keyId}/certificate/${id}`,
 } as const;
