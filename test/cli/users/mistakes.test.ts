@@ -87,6 +87,17 @@ it('warns if a removal leaves too few approvers, and removes even if no host lis
   expect(users()).toBe('ada,bob,max');
 });
 
+it("warns that a user's certificates outlast a withdrawn permission or an earlier expiry", async () => {
+  const { ada, hosts } = lab();
+  for (const host of hosts) host.clusterKeys = [{ ...RELEASE, ca: {} }];
+  await ada.run(addUser(user('cy', { may: ['read', 'audit', 'sign:release'] })));
+  await ada.run(editUser('cy', { remove: { may: ['read'] } }));
+  await ada.run(editUser('cy', { expires: ada.clock.wallMs() + 86_400_000 }));
+  await ada.run(editUser('cy', { remove: { may: ['sign:release'] } }));
+  const warning = [expect.stringContaining('bzzz cert revoke --ca release --user cy')];
+  expect(ada.reviewed.map(({ warnings }) => warnings)).toEqual([[], [], warning, warning]);
+});
+
 it("warns that a user's certificates outlast a removed credential", async () => {
   const { ada, hosts } = lab();
   const cy = user('cy', { may: ['sign:release'] });

@@ -79,11 +79,13 @@ export async function resolveDraft(
   const losingApprovers = [...before].filter(
     ([name]) => approvers(draft.users, name) < approvers(current?.list.users ?? [], name),
   );
-  const losingCredentials = (current?.list.users ?? []).filter((old) => {
+  const restricted = (current?.list.users ?? []).flatMap((old) => {
     const user = draft.users.find(({ name }) => name === old.name);
-    return user !== undefined && additions(user, old).credentials.length > 0;
+    return user === undefined
+      ? []
+      : restrictedKeys(old, user).map((key) => [old.name, key] as const);
   });
-  const wantsKeys = needsKeys || losingApprovers.length + losingCredentials.length > 0;
+  const wantsKeys = needsKeys || losingApprovers.length + restricted.length > 0;
   const { answers, failures } = await askAll(deps, wantsKeys ? hosts : [], (host, signal) =>
     host.keys(signal),
   );
@@ -118,15 +120,23 @@ export async function resolveDraft(
       `key ${name} requires ${counted(needed, 'approval')}, but this change leaves ${counted(left, 'approver')}; give more users the permission approve:${name}`,
     );
   }
-  for (const user of losingCredentials) {
-    for (const name of new Set(keyNamesOf(user))) {
-      if (!findKey(answers, name, before.get(name))?.ca) continue;
-      warnings.push(
-        `the certificates that CA ${name} issued to ${user.name} remain valid; if the removed credential was lost or stolen, run \`bzzz cert revoke --ca ${name} --user ${user.name}\``,
-      );
-    }
+  for (const [user, name] of restricted) {
+    if (!findKey(answers, name, before.get(name))?.ca) continue;
+    warnings.push(
+      `the certificates that CA ${name} issued to ${user} remain valid; if they must not, as after the theft of a credential, run \`bzzz cert revoke --ca ${name} --user ${user}\``,
+    );
   }
   return { resolved: { quorum: draft.quorum, users, keys: [...ids] }, warnings };
+}
+
+/** Returns the keys for which a user loses a credential, a permission or time. */
+function restrictedKeys(old: User, user: User): readonly string[] {
+  const lost = additions(user, old);
+  const endsEarlier = (user.expires ?? Infinity) < (old.expires ?? Infinity);
+  const may = lost.may.filter((text) => text.startsWith('sign:'));
+  return [
+    ...new Set(keyNamesOf(endsEarlier || lost.credentials.length > 0 ? old : { ...lost, may })),
+  ];
 }
 
 /** A list drops a name with its last permission, so the next permission may get another key. */
