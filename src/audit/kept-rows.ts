@@ -10,7 +10,6 @@
 import { z } from 'zod';
 import type { ClusterId } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
-import { BzzzError } from '../base/errors.ts';
 import type { Clock, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
 import type { Fault } from './chain.ts';
 import { CHECKPOINT_BYTES, hashKept, openCheckpoint, signCheckpoint } from './checkpoint.ts';
@@ -142,9 +141,9 @@ export class KeptRows {
   }
 
   /**
-   * Selects the oldest segments for an archive: those whose rows all satisfy `isOld`.
+   * Selects the oldest segments for an archive: those whose rows all satisfy `isOld`. It stops at a
+   * modified segment, which stays for `verify` to report, because the archive's signature would hide the fault.
    * @returns the end of their range, and the hash of their rows, which is empty if there are none.
-   * @throws CONFLICT if one was modified, because the archive's signature would hide that.
    */
   async archivable(
     floor: number,
@@ -153,13 +152,7 @@ export class KeptRows {
     let [to, hash] = [0, ''];
     for (const segment of this.#segments) {
       const rows = await this.#rowsOf(segment);
-      if (segment.to > floor || !rows.every(isOld)) break;
-      if (!this.#matches(segment, rows, 0)) {
-        throw new BzzzError('CONFLICT', `cannot archive audit log entries up to ${segment.to}`, {
-          why: 'some of them were modified, or have just been dropped',
-          hint: 'run `bzzz audit verify`, then create the archive again',
-        });
-      }
+      if (segment.to > floor || !rows.every(isOld) || !this.#matches(segment, rows, 0)) break;
       to = segment.to;
       for (const [, bytes] of rows) hash = hashKept(hash, bytes);
     }

@@ -87,7 +87,9 @@ export const auditPart = z.strictObject({
   keptTo: count.optional().meta({
     description: 'The archive starts with the entries up to this one, which a full log has kept',
   }),
-  seal: z.string().meta({ description: 'Base64-encoded signature over `begin` and `end`' }),
+  seal: z
+    .string()
+    .meta({ description: 'Base64-encoded signature over `begin`, `end` and the kept entries' }),
   sealedAt: time,
 });
 export type AuditPart = ViewOf<typeof auditPart>;

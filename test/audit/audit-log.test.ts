@@ -284,9 +284,13 @@ describe('the audit log', () => {
       await flood(host, log, 'record.put', 40);
       const { faults } = await host.reader(log).verify();
       expect(faults).toMatchObject([{ line: 1, what: 'changed' }]);
-      await expect(host.reader(log).part(host.clock.wallMs() + 1)).rejects.toThrow(
-        'cannot archive',
-      );
+      // The intact chain can still be archived, and that does not hide the fault.
+      const reader = host.reader(log);
+      const part = await reader.part(host.clock.wallMs() + 1);
+      const { rows, valid } = await check(await archiveText(reader, part));
+      expect([valid, part.keptTo]).toEqual([true, undefined]);
+      expect(await log.moveFloor(part.end)).toBe(rows);
+      expect((await reader.verify()).faults).toEqual(faults);
     });
   });
 

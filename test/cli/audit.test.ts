@@ -1,5 +1,5 @@
 /** `bzzz audit` against a fake daemon: output, filters and refusals. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
@@ -7,6 +7,8 @@ import type { AuditRow } from '../../src/audit/row.ts';
 import type { FakeNode } from '../api/fake-node.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
+import { AuditHost, event, settle } from '../audit/world.ts';
+import { testSigner } from '../support/world.ts';
 import { inProcess, type Ran } from './harness.ts';
 
 const HASH = 'ab'.repeat(32);
@@ -156,6 +158,39 @@ it('deletes no events if their archive cannot be verified', async () => {
   expect(code).not.toBe(0);
   expect(existsSync(file)).toBe(false);
   expect(h.node.calls.map(([name]) => name)).toEqual(['auditPage']);
+});
+
+it('archives the old entries that a full log has kept, and deletes no others', async () => {
+  const host = new AuditHost(await testSigner('ann'));
+  const log = await host.open({ maxBytes: 100_000 });
+  const reader = host.reader(log);
+  h.node.set('audit', {
+    ...audit,
+    page: (query) => reader.page(query),
+    part: (before) => reader.part(before),
+    archived: (end, keptTo) => log.moveFloor(end, keptTo),
+  });
+  const times: string[] = [];
+  for (const rounds of [5, 55]) {
+    for (let round = 0; round < rounds; round++) {
+      for (let n = 0; n < 20; n++) log.append(event(n % 5 === 0 ? 'key.signed' : 'record.put'));
+      await settle(host);
+      await log.checkpoint();
+    }
+    host.clock.advance(2_000);
+    times.push(new Date(host.clock.wallMs() - 1_000).toISOString());
+  }
+  // The first archive has only kept entries. The second has the other kept ones, and the chain.
+  let left = 240;
+  for (const [i, before] of times.entries()) {
+    const file = join(home, `full-${i}.jsonl`);
+    expect(await bzzz('audit', 'archive', '--before', before, file)).toMatchObject({ code: 0 });
+    expect((await bzzz('audit', 'verify', file)).code).toBe(0);
+    left -= readFileSync(file, 'utf8').split('"key.signed"').length - 1;
+    expect((await reader.page({ action: 'key.signed', limit: 1_000 })).rows).toHaveLength(left);
+    expect(left === 0).toBe(i === 1);
+  }
+  expect(await reader.verify()).toMatchObject({ valid: true });
 });
 
 it('suggests how to raise the score', async () => {
