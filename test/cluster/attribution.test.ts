@@ -228,7 +228,11 @@ it('answers after the serving host is lost, with a login and with tokens', async
     new RegExp(`ada \\(verified\\) +guarded +ok +${founder.name} .*release 1.4`),
   );
   expect(stderr).toContain(`cannot read the audit log of ${founder.name}`);
-  expect(await merged('--token-file', file, '--key', 'release')).toMatchObject({
+  const partial = await users
+    .get('auditor')
+    .cli(['audit', '--cluster', '--token-file', file, '--key', 'release', '--json']);
+  expect(partial.code).toBe(5);
+  expect(JSON.parse(partial.stdout)).toMatchObject({
     operations: [{ user: 'ada', via: [founder.peerId], hosts: { length: 2 } }],
     missing: [{ name: founder.name }],
   });

@@ -18,6 +18,7 @@ import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { parseInteger, parseOptionalTime } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
+import { exitCodeFor } from './audit-hosts.ts';
 import {
   type AuditOptions,
   DEFAULT_LIMIT,
@@ -115,7 +116,12 @@ function logOf({ timeoutMs }: Context, client: ControlClient, host: string): Hos
 /** @throws the first host's error if none responds. */
 async function openLogs(
   context: Context,
-): Promise<{ logs: HostLog[]; members: readonly Named[]; missing: Missing[] }> {
+): Promise<{
+  logs: HostLog[];
+  members: readonly Named[];
+  missing: Missing[];
+  failedHosts: number;
+}> {
   const clients = await context.asUser().clients({ waitForStart: true });
   const unique = [...new Map(clients.map((one) => [one.peerId ?? one.name, one])).values()];
   const answers = await Promise.all(
@@ -148,6 +154,8 @@ async function openLogs(
   return {
     logs,
     members: [...members.values()],
+    // Excludes the other members, because one without a listener can never be read.
+    failedHosts: missing.length,
     missing: [
       ...missing.filter(({ peerId }) => peerId !== null || others.length === 0),
       ...others.map(({ peerId, name }) => ({ peerId, name: name || peerId, reason })),
@@ -155,9 +163,9 @@ async function openLogs(
   };
 }
 
-export async function listCluster(context: Context, options: AuditOptions): Promise<void> {
+export async function listCluster(context: Context, options: AuditOptions): Promise<number> {
   const query = queryOf(options);
-  const { logs, members, missing } = await openLogs(context);
+  const { logs, members, missing, failedHosts } = await openLogs(context);
   const { peer } = options;
   const via = peer && (field.peerId.safeParse(peer).data ?? resolveMember(members, peer));
   const { failures, deletedBefore, ...found } = await searchCluster(logs, { ...query, via });
@@ -189,12 +197,13 @@ export async function listCluster(context: Context, options: AuditOptions): Prom
       : []),
   ]);
   if (more) context.inform(`showing the newest ${operations.length}; use --limit N to show more`);
-  if (operations.length > 0) return;
-  if (query.user) return context.warn([noUserEntries(query.user)]);
-  const isHost = members.some(({ name }) => name === query.actor);
-  context.inform(
-    `no signatures or decryptions match${isHost ? '; use --peer to select a host' : ''}`,
-  );
+  if (operations.length === 0) {
+    const isHost = members.some(({ name }) => name === query.actor);
+    const advice = isHost ? '; use --peer to select a host' : '';
+    if (query.user) context.warn([noUserEntries(query.user)]);
+    else context.inform(`no signatures or decryptions match${advice}`);
+  }
+  return exitCodeFor(failedHosts + failures.size);
 }
 
 const HEAD = ['TIME', 'WHO', 'KEY', 'OUTCOME', 'VIA', 'ATTESTED BY', 'WHAT'];

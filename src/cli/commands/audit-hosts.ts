@@ -5,6 +5,7 @@
  */
 import type { AuditRow } from '../../audit/row.ts';
 import type { AuditPage } from '../../audit/schemas.ts';
+import { ERRORS } from '../../base/errors.ts';
 import { askEach, type HostResponse, warnSkipped } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
@@ -34,6 +35,10 @@ export async function askHosts<T>(
   }));
   return { responses: [first, ...rest], missing };
 }
+
+/** A partial result is printed, but a script must not take it for the whole. */
+export const exitCodeFor = (failedHosts: number): number =>
+  failedHosts === 0 ? 0 : ERRORS.NO_QUORUM.exit;
 
 export const hostOf = ({ peerId, name }: ControlClient) => ({ peerId: peerId ?? null, name });
 

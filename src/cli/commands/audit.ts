@@ -35,7 +35,7 @@ import {
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields, table, visible } from '../terminal/text.ts';
-import { askHosts, type HostRow, hostOf, mergeRows } from './audit-hosts.ts';
+import { askHosts, exitCodeFor, type HostRow, hostOf, mergeRows } from './audit-hosts.ts';
 import {
   type AuditOptions,
   auditNotices,
@@ -49,7 +49,7 @@ const FOLLOW_MS = 1_000;
 const VERIFY_MS = 600_000;
 const PAGE = 1_000;
 
-async function list(context: Context, options: AuditOptions): Promise<void> {
+async function list(context: Context, options: AuditOptions): Promise<number> {
   const { follow = false, cluster, since, until, ...query } = options;
   if (cluster) return (await import('./audit-cluster.ts')).listCluster(context, options);
   const times = {
@@ -97,11 +97,11 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
       );
     if (isMerged || !context.showsProgress) {
       if (query.user && rows.length === 0) context.warn([noUserEntries(query.user)]);
-      return;
+      return exitCodeFor(missing.length);
     }
     const notices = await auditNotices(client, { ...query, ...times }, first);
     for (const notice of notices) context.inform(visible(notice));
-    return;
+    return 0;
   }
   const widths = isMerged ? [HOST_WIDTH, ...WIDTHS] : WIDTHS;
   const padded = (cell: string, column: number): string => cell.padEnd(widths[column] ?? 0);
@@ -134,7 +134,7 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
       next = value.next;
     }
   };
-  await Promise.all(clients.map(followHost));
+  return Promise.race(clients.map(followHost));
 }
 
 const HEAD = ['LINE', 'TIME', 'ACTOR', 'ACTION', 'OUTCOME', 'SUBJECT'];
@@ -334,9 +334,9 @@ async function* rowsOf(
 }
 
 /** With several hosts, the lowest score is the cluster's. */
-async function score(context: Context): Promise<void> {
+async function score(context: Context): Promise<number> {
   const clients = await allHosts(context);
-  const { responses } = await askHosts(context, clients, (one) =>
+  const { responses, missing } = await askHosts(context, clients, (one) =>
     one.invoke('GET /v1/audit/score'),
   );
   const { client, value } = responses.reduce((a, b) => (b.value.score < a.value.score ? b : a));
@@ -353,6 +353,7 @@ async function score(context: Context): Promise<void> {
       ),
     ]),
   );
+  return exitCodeFor(missing.length);
 }
 
 export function addAudit(program: Command, act: Act): void {
