@@ -1,5 +1,5 @@
 /** The output of commands that differs for a user who is logged in. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -44,6 +44,24 @@ describe('audit', () => {
     const one = JSON.parse((await bzzz('audit --after 0 --endpoint b --json')).stdout);
     expect(one).toEqual({ rows: [{ ...row, time: '2027-01-01T00:00:00Z' }], next: 1 });
   });
+
+  it.each(['audit', 'audit --cluster', 'audit score'])(
+    '%s prints what it has, and exits with 5 if a host fails',
+    async (command) => {
+      const { bzzz, hosts } = await setUp({});
+      for (const host of hosts) {
+        const whoami = { host: host.address.peerId, members: [] };
+        const rest = { rows: [], next: 0, score: 100, findings: [] };
+        host.serve = ({ path }) => (path === '/v1/whoami' ? whoami : rest);
+      }
+      const complete = await bzzz(command);
+      expect(complete.code).toBe(0);
+      hosts[2]!.serve = () => {
+        throw new BzzzError('UNAUTHORISED', 'refused');
+      };
+      expect(await bzzz(command)).toMatchObject({ code: 5, stdout: complete.stdout });
+    },
+  );
 
   it("verify fails if any host's log is invalid or unread", async () => {
     const { bzzz, hosts } = await setUp({});
@@ -157,4 +175,12 @@ describe('doctor', () => {
       { id: 'no-access', text: expect.stringMatching(/^no diagnosis/) },
     ]);
   });
+});
+
+it('agent --api gives its program an empty BZZZ_TOKEN', async () => {
+  const { bzzz, home } = await setUp({});
+  const script = join(home, 'program.sh');
+  writeFileSync(script, 'export -p > "$0.out"');
+  expect(await bzzz(`agent --api -- /bin/sh ${script}`)).toMatchObject({ code: 0 });
+  expect(readFileSync(`${script}.out`, 'utf8')).toMatch(/ BZZZ_TOKEN=(''|"")$/m);
 });

@@ -60,8 +60,7 @@ export async function serveApi(
     const tokenFile = resolve(options.state ?? spoolDir, 'api-token');
     await writePrivateFile(tokenFile, Buffer.from(`${token}\n`), 'replace');
     if (!hasProgram) return serveUntilStopped(context, url, { tokenFile });
-    // `BZZZ_TOKEN` may contain the login's private key.
-    const { BZZZ_TOKEN: _, ...env } = context.io.env;
+    const { env } = context.io;
     return runWrapped(program, {
       ...env,
       ...proxyExceptions(env, new URL(url).hostname.replaceAll(/[[\]]/g, '')),

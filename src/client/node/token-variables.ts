@@ -21,7 +21,7 @@ function read(env: Variables, name: (typeof TOKEN_VARIABLES)[number]): string {
   if (text !== '' || env[name] === undefined || name === 'BZZZ_LOGIN') return text;
   throw new BzzzError('BAD_CONFIG', `${name} is set but empty`, {
     why: 'ignoring it could select another account or host',
-    hint: `give it a value, or run \`unset ${name}\`${name === 'BZZZ_TOKEN' ? '; for a program that bzzz starts, give bzzz BZZZ_TOKEN_FILE instead' : ''}`,
+    hint: `give it a value, or run \`unset ${name}\`${name === 'BZZZ_TOKEN' ? '; if bzzz started this program, use BZZZ_TOKEN_FILE instead' : ''}`,
   });
 }
 
