@@ -255,6 +255,8 @@ export async function pinName(
   if (!isConfirmed || (!isVerified && before !== keyId && login.link.hardened)) return pinned;
   if (hasWitnesses) await rememberKey(login, key, isVerified);
   if (!isId) await rememberName(login, name, key);
+  // A repeated request returns an existing key, which somebody else may have created.
+  if (before !== undefined && before !== keyId) client.warn(changedNameText(name, before, keyId));
   cacheOf(login).set(name, pinned);
   return pinned;
 }

@@ -39,13 +39,20 @@ export interface LookupOptions extends Pick<PinOptions, 'isUse'> {
 
 const lookups = new WeakMap<LoginState, SingleFlight<string, PinnedKey>>();
 
+/** Returns the result of the last lookup, unless `bzzz key pin` has since given the name to another key. */
+function lastLookup(login: LoginState, name: string): PinnedKey | undefined {
+  const key = cacheOf(login).get(name);
+  if (key === undefined || name === key.keyId) return key;
+  return (knownKeyId(login, name) ?? key.keyId) === key.keyId ? key : undefined;
+}
+
 /** Returns a key that needs no new lookup. A confirmed key never expires. */
 export function cachedKey(
   login: LoginState,
   name: string,
   { mayFallBack }: LookupOptions = {},
 ): PinnedKey | undefined {
-  const key = cacheOf(login).get(name);
+  const key = lastLookup(login, name);
   if (key === undefined || key.isConfirmed) return key;
   return mayFallBack && hostClock.now() - key.at < UNCONFIRMED_AGE_MS ? key : undefined;
 }
@@ -84,14 +91,13 @@ async function lookUp(
   name: string,
   options: LookupOptions,
 ): Promise<PinnedKey> {
-  const cache = cacheOf(login);
-  const cached = cache.get(name);
+  const cached = lastLookup(login, name);
   const { mayFallBack, isUse } = options;
   const isUsable =
     (cached?.isConfirmed || mayFallBack) && (cached?.isVerified || isUse || isKeyId(name));
   const known = isUsable ? cached : undefined;
   const keep = (key: PinnedKey): PinnedKey => {
-    cache.set(name, { ...key, at: hostClock.now() });
+    cacheOf(login).set(name, { ...key, at: hostClock.now() });
     return key;
   };
   try {

@@ -518,6 +518,26 @@ describe('a name that gets another key', () => {
     else await expect(call()).rejects.toThrow(REFUSED);
   });
 
+  it('is pinned by its creation with a warning, unless its holders are refused', async () => {
+    const { hosts, key, library } = await setUp();
+    const warnings: string[] = [];
+    const client = () => library({ onWarning: (text) => warnings.push(text) });
+    const report = (fields: object): void => {
+      for (const host of hosts) host.serve = () => ({ ...key, guard: { approvals: 0 }, ...fields });
+    };
+    const body = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    report({});
+    await client().call('POST /v1/keys', { body });
+    const known = key.parties.slice(1).map(({ peerId }) => peerId);
+    report({ keyId: OTHER, ...heldBy(STRANGER, ...known) });
+    await expect(client().call('POST /v1/keys', { body })).rejects.toThrow('not in your link');
+    await expect(client().key('k')).rejects.toThrow(REFUSED);
+    report({ keyId: OTHER });
+    await client().call('POST /v1/keys', { body });
+    expect(await client().key('k')).toMatchObject({ keyId: OTHER });
+    expect(warnings).toEqual([CHANGED]);
+  });
+
   it('is refused on the command line, also with the state of release 0.5', async () => {
     const { hosts, key, home, env } = await setUp();
     const state = JSON.stringify([['k', key.keyId, key.suite], false, false]);

@@ -228,6 +228,22 @@ it('uses the pinned key if the hosts have two with its name', async () => {
   expect((await bzzz('key show k --json')).stdout).toContain(FIRST);
 });
 
+it('follows `key pin` in a running program, although the earlier key still signs', async () => {
+  const { hosts, library, give, uses, bzzz } = await setUp({ isOwned: false });
+  const running = library();
+  await expect(running.sign('k', 'text')).rejects.toMatchObject(USED);
+  const first = hosts[0]!.serve;
+  give(SECOND);
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = (request, response) =>
+      (request.fields.key === FIRST ? first : serve)(request, response);
+  }
+  expect(await bzzz(`key pin ${SECOND}`)).toMatchObject({ code: 0 });
+  await expect(running.sign('k', 'text')).rejects.toMatchObject(USED);
+  expect(uses.map(({ key }) => key)).toEqual([FIRST, SECOND]);
+});
+
 it('rejects another key than the one with the requested ID', async () => {
   const { hosts, library } = await setUp();
   for (const host of hosts) host.serve = () => ({ ...KEY, keyId: SECOND });

@@ -7,7 +7,7 @@
 /** The reasons for trusting one host. docs/reference/client-trust.md prints them. */
 export const ONE_HOST_REASONS = {
   signature:
-    "The result is signed by a key, so anyone who has the exported public key detects a false one. The response's other fields, including `publicKey`, are only the host's claims.",
+    "The result is signed by a key, so anyone who has the exported public key detects a false one. Clients [verify](#signatures-and-results) the signature and `publicKey` of `POST /v1/sign` themselves. Other fields are only the host's claims.",
   plaintext:
     'The serving host computes the plaintext or its key, and the client has nothing to compare it with. A false key fails to decrypt its file, but a false `tdh2` plaintext goes unnoticed.',
   statements:

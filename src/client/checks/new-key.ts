@@ -108,12 +108,14 @@ export async function confirmNewKey(
   const field = mismatchIn(key) ?? (isComplete(key) ? undefined : 'status');
   if (field !== undefined)
     throw falseResult(`${what} differs from the request in: ${field}`, `do not use this ${noun}`);
-  await pinName(client, name, key, { isNew: true });
   // One compromised voter can admit hosts of its own, and would then have a threshold of shares.
   const unknown = key.parties
     .map(({ peerId }) => peerId)
     .filter((id) => !trusted.some(({ peerId }) => peerId === id));
-  if (request.participants !== undefined || unknown.length + 1 < key.threshold) return key;
+  if (request.participants !== undefined || unknown.length + 1 < key.threshold) {
+    await pinName(client, name, key, { isNew: true });
+    return key;
+  }
   throw new BzzzError('CONFLICT', `${what} was created with holders that are not in your link`, {
     why: `a compromised host could have admitted ${unknown.join(', ')} to control the ${noun}`,
     hint: `use the ${noun} only if you know these peer IDs, and log in with a new link before you create another`,
