@@ -8,9 +8,9 @@ import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { addUi } from '../../src/cli/commands/ui.ts';
 import { createAct } from '../../src/cli/terminal/command.ts';
 import { Command } from '../../src/cli/terminal/examples.ts';
-import { openInBrowser } from '../../src/cli/ui/browser.ts';
 import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
 import type { Endpoint } from '../../src/client/node/endpoints.ts';
+import { openInBrowser } from '../../src/system/browser.ts';
 import { Harness, untilClosed } from '../api/harness.ts';
 
 let h: Harness;

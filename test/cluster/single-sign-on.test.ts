@@ -130,13 +130,15 @@ describe.skipIf(lacksBrowser('single sign-on'))('a person', () => {
   async function logIn(name: string, lines: string, cancels = false) {
     writeFileSync(join(dir, 'opened'), '');
     const running = sh(name, lines);
-    const url = await until(
+    const file = await until(
       'a browser is opened',
       () => readFileSync(join(dir, 'opened'), 'utf8') || undefined,
       60_000,
     );
-    expect(await signIn(browser, url, cancels ? undefined : name)).toContain('close this tab');
-    expect((await running).stderr).toContain(`\n${url}\n`);
+    expect(await signIn(browser, `file://${file}`, cancels ? undefined : name)).toContain(
+      'close this tab',
+    );
+    expect((await running).stderr).toContain(`\n${provider.url}/`);
     return running;
   }
 

@@ -10,10 +10,8 @@ import { deadline } from '../../base/deadline.ts';
 import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
 import { quoted, toAscii } from '../../base/escape.ts';
 import { unlessAborted } from '../../base/pause.ts';
-import { TOKEN_VARIABLES } from '../../base/token-text.ts';
 import { hostClock } from '../../client/host-clock.ts';
-import { browserOpener } from '../../system/platform.ts';
-import { launchApplication } from '../../system/program.ts';
+import { openInBrowser } from '../../system/browser.ts';
 import { discover, providerError, providerFetch } from './provider-fetch.ts';
 import { awaitRedirect, type Redirect } from './redirect.ts';
 
@@ -60,15 +58,14 @@ async function configure(
   return config;
 }
 
-function openBrowser({ href }: URL, { env, tell }: BrowserIo): void {
+/**
+ * Whoever knows the URL can complete the sign-in with their own account.
+ * @returns a function that deletes the file with the URL.
+ */
+function openBrowser({ href }: URL, { env, tell }: BrowserIo): () => void {
   tell?.('to sign in, open this URL in a browser on this machine:');
   tell?.(href);
-  // The browser outlives the command.
-  const inherited = { ...env };
-  for (const name of TOKEN_VARIABLES) delete inherited[name];
-  launchApplication(browserOpener(), [href], inherited, (error) =>
-    tell?.(`cannot start a browser: ${errorText(error)}`),
-  );
+  return openInBrowser(href, env, (error) => tell?.(`cannot start a browser: ${errorText(error)}`));
 }
 
 const tooLate = ({ uri }: Redirect): BzzzError =>
@@ -116,6 +113,7 @@ export async function browserIdToken(
   const [state, verifier] = [oidc.randomState(), oidc.randomPKCECodeVerifier()];
   const redirect = await awaitRedirect(source.redirectUri ?? REDIRECT_URI, state);
   const { signal, end } = deadline(hostClock, SIGN_IN_MS, io.signal);
+  let deleteFile: (() => void) | undefined;
   try {
     const config = await configure(source, redirect.uri, signal);
     const metadata = config.serverMetadata();
@@ -131,7 +129,7 @@ export async function browserIdToken(
       state,
       nonce,
     });
-    openBrowser(url, io);
+    deleteFile = openBrowser(url, io);
     const response = await unlessAborted(signal, redirect.response);
     const checks = { pkceCodeVerifier: verifier, expectedState: state, expectedNonce: nonce };
     // With an expected nonce, the library requires an ID token.
@@ -142,5 +140,6 @@ export async function browserIdToken(
   } finally {
     end();
     redirect.close();
+    deleteFile?.();
   }
 }

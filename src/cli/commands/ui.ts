@@ -7,13 +7,13 @@
 import { once } from 'node:events';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
+import { openInBrowser } from '../../system/browser.ts';
 import { hasDesktop } from '../../system/platform.ts';
 import { allHosts } from '../terminal/all-hosts.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { parseInteger } from '../terminal/input.ts';
-import { openInBrowser } from '../ui/browser.ts';
 import type { Upstream, UserUpstream } from '../ui/server.ts';
 
 interface UiOptions {

@@ -1,6 +1,9 @@
 /** The token command and the browser's redirect. test/cluster/single-sign-on.test.ts has whole logins. */
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { UnsecuredJWT } from 'jose';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { fetchIdToken } from '../../../src/auth/credentials/id-token.ts';
 import { browserIdToken } from '../../../src/auth/oidc/browser-login.ts';
 import { awaitRedirect } from '../../../src/auth/oidc/redirect.ts';
@@ -49,7 +52,11 @@ it.each(['http://localhost.test/', 'https://127.0.0.1/', 'http://localhost:99999
 );
 
 /** Signs in at a mock provider. Returns the redirect URIs of the two requests that it received. */
-async function signIn(redirectUri: string, more: object = {}): Promise<readonly unknown[]> {
+async function signIn(
+  redirectUri: string,
+  more: object = {},
+  desktop = { PATH: '/nonexistent', opened: async (_url: string) => {} },
+): Promise<readonly unknown[]> {
   const { server, url: issuer, trust, close } = await httpsServer();
   onTestFinished(close);
   trust();
@@ -72,10 +79,11 @@ async function signIn(redirectUri: string, more: object = {}): Promise<readonly 
     if (!text.startsWith(issuer)) return;
     const query = new URL(text).searchParams;
     uris.push(query.get('redirect_uri'));
-    void fetch(`${query.get('redirect_uri')}?code=c&state=${query.get('state')}`);
+    const redirect = () => fetch(`${query.get('redirect_uri')}?code=c&state=${query.get('state')}`);
+    void desktop.opened(text).finally(redirect);
   };
   await browserIdToken({ issuer, client: 'bzzz', redirectUri }, 'n', {
-    env: { PATH: '/nonexistent' },
+    env: { PATH: desktop.PATH },
     tell,
   });
   return uris;
@@ -94,3 +102,20 @@ it.each([
     hint: expect.stringContaining(hint),
   }),
 );
+
+it('gives the browser the sign-in URL in a file, and not in its command line', async () => {
+  const PATH = mkdtempSync(join(tmpdir(), 'bzzz-desktop-'));
+  onTestFinished(() => rmSync(PATH, { recursive: true }));
+  const record = join(PATH, 'arguments');
+  writeFileSync(join(PATH, 'xdg-open'), `#!/bin/sh\necho "$@" >'${record}'\n`, { mode: 0o755 });
+  const seen = { url: '', file: '', page: '' };
+  async function opened(url: string): Promise<void> {
+    await vi.waitFor(() => expect(readFileSync(record, 'utf8')).toMatch(/\n$/), 20_000);
+    const file = readFileSync(record, 'utf8').trim();
+    Object.assign(seen, { url, file, page: existsSync(file) ? readFileSync(file, 'utf8') : '' });
+  }
+  await signIn('http://127.0.0.1/callback', {}, { PATH, opened });
+  expect(seen.file).not.toContain('state=');
+  expect(seen.page).toContain(`url=${seen.url.replaceAll('&', '&amp;')}"`);
+  expect(existsSync(seen.file)).toBe(false);
+});

@@ -7,12 +7,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { TOKEN_VARIABLES } from '../../base/token-text.ts';
-import { browserOpener } from '../../system/platform.ts';
-import { launchApplication } from '../../system/program.ts';
+import { TOKEN_VARIABLES } from '../base/token-text.ts';
+import { browserOpener } from './platform.ts';
+import { launchApplication } from './program.ts';
 
 /**
- * @param url must need no escaping in HTML.
  * @param failed called if the file cannot be written or the browser cannot be started.
  * @returns a function that deletes the file.
  */
@@ -23,11 +22,12 @@ export function openInBrowser(
 ): () => void {
   let dir: string | undefined;
   try {
-    dir = mkdtempSync(join(tmpdir(), 'bzzz-ui-'));
+    dir = mkdtempSync(join(tmpdir(), 'bzzz-browser-'));
     const file = join(dir, 'open.html');
+    const link = url.replaceAll('&', '&amp;').replaceAll('"', '&quot;');
     const page =
-      `<!doctype html><meta http-equiv="refresh" content="0; url=${url}">` +
-      `<title>bzzz</title><a href="${url}">Open bzzz</a>\n`;
+      `<!doctype html><meta http-equiv="refresh" content="0; url=${link}">` +
+      `<title>bzzz</title><a href="${link}">Open bzzz</a>\n`;
     writeFileSync(file, page, { mode: 0o600 });
     // The browser outlives the command, and must not get more rights than the page has.
     const inherited = { ...env };
