@@ -72,6 +72,22 @@ describe('key recover', () => {
     expect((await recover('release')).stderr).toContain('will be added to the holders');
   });
 
+  it.each([
+    ['ecdsa-secp256k1', true],
+    ['ed25519', false],
+  ] as const)('says whether a rule of a %s key allows every path', async (suite, isEvery) => {
+    const { reviewRecovery } = h.node;
+    h.node.set('key', () => ({ ...KEY, suite }));
+    h.node.set('keys', () => [{ ...KEY, suite }]);
+    h.node.set('reviewRecovery', async (...args) => {
+      const review = await reviewRecovery(...args);
+      return { ...review, config: { ...review.config, allow: [{ form: 'raw', limits: [] }] } };
+    });
+    const { stdout, stderr } = await recover('release --dry-run');
+    const notices = ['raw at EVERY path', 'raw allows every path'];
+    expect(notices.map((text) => (stdout + stderr).includes(text))).toEqual([isEvery, isEvery]);
+  });
+
   it('refuses any plan but the one in --plan', async () => {
     const { stderr } = await recover(`release --plan ${'cd'.repeat(32)}`);
     expect(stderr).toContain('does not match --plan');

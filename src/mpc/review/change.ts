@@ -9,9 +9,10 @@ import { counted } from '../../base/counted.ts';
 import { escapeText, quoteIfOdd } from '../../base/escape.ts';
 import { fullName } from '../../formats/full-name.ts';
 import { nameText, readName } from '../../formats/x509-parts.ts';
+import type { SuiteName } from '../../threshold/suite-names.ts';
 import type { KeyChangeView } from '../api/responses.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
-import { configWarnings } from '../policy/formats/warnings.ts';
+import { warningsField } from '../policy/formats/warnings.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 import { guardText } from './guard.ts';
@@ -199,14 +200,15 @@ const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyConfig, Compariso
     changed('guard', guardText(before.guard), guardText(after.guard), identity),
 };
 
-/**
- * Returns one row per difference, and then the warnings about the resulting rules. Only `ruleWarnings`
- * can say that a rule allows every path, because that depends on the key's suite.
- */
+/** Two configurations of a key. The meaning of their rules depends on the suite. */
+type ConfigPair = Pick<KeyChangeView, 'before' | 'after'> & { readonly suite: SuiteName };
+
+/** Returns one row per difference, and then the warnings about the resulting rules. */
 export function changeDetails(
-  { before, after, ruleWarnings }: Pick<KeyChangeView, 'before' | 'after' | 'ruleWarnings'>,
+  change: KeyChangeView | ConfigPair,
   nameOf: HostNamer,
 ): readonly Detail[] {
+  const { before, after } = change;
   if (after === null) {
     return [row('change', 'retire the key permanently; it can never sign or decrypt again')];
   }
@@ -214,6 +216,8 @@ export function changeDetails(
   const rows = comparisons.flatMap((compare) => compare(before, after, nameOf));
   if (rows.length === 0)
     return [row('change', 'none; the holders and rules are the same, apart from their order')];
-  const warnings = (ruleWarnings ?? configWarnings(after.allow, after.guard)).map(escapeText);
+  const { ruleWarnings = [] } =
+    'suite' in change ? warningsField({ ...after, suite: change.suite }) : change;
+  const warnings = ruleWarnings.map(escapeText);
   return warnings.length === 0 ? rows : [...rows, listRow('warning', warnings)];
 }

@@ -21,7 +21,9 @@ const config = (holders: readonly string[], rest: Partial<Config> = {}): Config 
 });
 
 const compare = (before: Config, after: Config, called = (peer: string) => peer) =>
-  Object.fromEntries(changeDetails({ before, after }, called).map((row) => [row.name, row.values]));
+  Object.fromEntries(
+    changeDetails({ before, after, suite: 'ed25519' }, called).map((row) => [row.name, row.values]),
+  );
 
 const HOLDERS = ['attic', 'shed'];
 const rule = (form: string, ...limits: [string, string][]) => ({ form, limits });

@@ -152,7 +152,7 @@ it('shows an adoption to operators, and never undoes it', async () => {
   const { state } = entryAt(a);
   expect(managedKeyOf(entryAt(a))).toMatchObject({ isAdopted: true, longestLifetimeMs: undefined });
   const change = { before: configToJson(old.config), after: configToJson(state.config) };
-  expect(changeDetails(change, String)).toMatchObject([
+  expect(changeDetails({ ...change, suite: 'ecdsa-p256' }, String)).toMatchObject([
     { values: ['X.509 CA CN=Lab CA (permanent)', `URL ${ca.url}`] },
   ]);
   expect(resolutionObstacle(state, old)).toBe('managed');

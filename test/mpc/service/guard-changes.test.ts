@@ -41,7 +41,9 @@ describe('adding a guard', () => {
     const { guardWarnings } = await rules(a, { guard: { approvals: 3 }, policy: 'auto' });
     expect(guardWarnings?.join()).toMatch(/but 2 users can approve.*quorum is 1/);
     expect(
-      JSON.stringify(changeDetails({ before, after: configToJson(entryAt(a).key) }, String)),
+      JSON.stringify(
+        changeDetails({ before, after: configToJson(entryAt(a).key), suite: 'ed25519' }, String),
+      ),
     ).toContain('3 other users must approve it; was none');
     expect((await rules(a, { guard: {} })).guard).toEqual({ approvals: 3 });
     expect((await rules(a, { limits: { perMinute: 9 } })).guard).toEqual({ approvals: 3 });

@@ -5,7 +5,6 @@
  */
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import { warningsField } from '../../../mpc/policy/formats/warnings.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import { row } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -32,18 +31,7 @@ export function conflictText(
             'history',
             `${progress(configNumber, epoch)} (this host: ${progress(key.configNumber, key.epoch)})`,
           ),
-          ...changeDetails(
-            {
-              before: localTerms,
-              after: terms,
-              ...warningsField({
-                allow: terms?.allow ?? [],
-                ...(terms?.guard && { guard: terms.guard }),
-                suite: key.suite,
-              }),
-            },
-            nameOf,
-          ),
+          ...changeDetails({ before: localTerms, after: terms, suite: key.suite }, nameOf),
         ];
   return `${nameOf(peerId)} has a different configuration:\n${detailsText([row('config hash', configHash), ...details], context.columns)}`;
 }

@@ -65,7 +65,7 @@ export function recoveryPlanText(
     ...configRows(config, suite, nameOf),
     row('plan', planHash),
   ];
-  const changes = changeDetails({ before: localConfig, after: config }, nameOf);
+  const changes = changeDetails({ before: localConfig, after: config, suite }, nameOf);
   const added = parties.flatMap(({ peerId }) =>
     localConfig.parties.some((party) => party.peerId === peerId) ? [] : peerId,
   );

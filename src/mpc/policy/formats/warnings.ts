@@ -5,7 +5,7 @@
  * @module
  */
 import type { SuiteName } from '../../../threshold/suite-names.ts';
-import type { FormatRule, Guard, KeyConfig } from '../../types.ts';
+import type { FormatRule, Guard } from '../../types.ts';
 import { ANY, valuesOf } from './limit.ts';
 import { covers, FORMAT_WARNINGS, limitOf } from './limits.ts';
 import { impliesEveryPath } from './path-limit.ts';
@@ -130,7 +130,11 @@ export function warningsField({
   allow = [],
   guard,
   suite,
-}: Pick<KeyConfig, 'allow' | 'guard'> & { readonly suite?: SuiteName }): {
+}: {
+  readonly allow?: readonly FormatRule[] | undefined;
+  readonly guard?: Guard | undefined;
+  readonly suite?: SuiteName;
+}): {
   readonly ruleWarnings?: readonly string[];
 } {
   const everyPath = allow

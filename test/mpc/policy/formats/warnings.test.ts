@@ -107,7 +107,7 @@ it('refuses exp 0 even on a host whose clock says 1970', () => {
 it('shows the warnings to the approvers of a change', () => {
   const before = { threshold: 2, parties: [], requesters: [], policy: 'auto' } as const;
   const after = { ...before, allow: rulesOf('jws:max=1h') };
-  expect(changeDetails({ before, after }, String).at(-1)).toEqual({
+  expect(changeDetails({ before, after, suite: 'ed25519' }, String).at(-1)).toEqual({
     name: 'warning',
     values: [expect.stringContaining('any other claim')],
   });
