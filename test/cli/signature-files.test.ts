@@ -16,9 +16,11 @@ import {
 } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
 import { minisignKeyText } from '../../src/formats/files/minisign.ts';
 import { FILE_FORMATS } from '../../src/formats/files/types.ts';
+import { sshKeyBlob } from '../../src/formats/ssh-key.ts';
 import { KEY, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { signedFields } from '../support/sign-response.ts';
@@ -305,4 +307,39 @@ it('verify --key tries every PEM key in the file, whatever its type', async () =
   expect(await check(sign(null, app, privateKey))).toBe(0);
   await signApp('--format', 'minisign');
   expect((await verifyApp(path('app.minisig'))).code).toBe(0);
+});
+
+it('verify needs the principal if allowed_signers lists several', async () => {
+  await signApp('--format', 'ssh');
+  const line = `ssh-ed25519 ${Buffer.from(sshKeyBlob(point)).toString('base64')}\n`;
+  const rsa = 'ada ssh-rsa AAAAB3NzaC1yc2EAAAADAQAB\n';
+  const codeOf = async (keys: string, ...more: readonly string[]) => {
+    writeFileSync(path('signers'), keys);
+    const files = ['--file', path('app'), '--signature-file', path('app.sig')];
+    return (await run(['verify', '--key', path('signers'), ...files, ...more])).code;
+  };
+  expect(await codeOf(`bob ${line}`)).toBe(0);
+  expect(await codeOf(`${rsa}bob ${line}`)).toBe(2);
+  expect(await codeOf(`${rsa}bob ${line}`, '--principal', 'ada')).toBe(1);
+  expect(await codeOf(`${rsa}*@lab ${line}`, '--principal', 'bob@lab')).toBe(0);
+  expect(await codeOf(`${rsa}${line}`, '--principal', 'ada')).toBe(1);
+  expect(await codeOf(line, '--principal', 'ada')).toBe(2);
+});
+
+it('sign refuses a misencoded Ethereum message before it requests a signature', async () => {
+  const { key, sign: signAsUsual } = h.node;
+  onTestFinished(() => {
+    h.node.set('key', key);
+    h.node.set('sign', signAsUsual);
+  });
+  const personalMessage = Buffer.from('\x19Ethereum Signed Message:\n2hi').toString('hex');
+  const errorOf = async (...args: readonly string[]) =>
+    (await run(['sign', 'release', '--hex', ...args])).stderr;
+  expect(await errorOf(personalMessage)).toBe('');
+  h.node.set('key', () => ({ ...KEY, suite: 'ecdsa-secp256k1' }));
+  h.node.set('sign', () => Promise.reject(new BzzzError('NOT_SUPPORTED', 'requested')));
+  expect(await errorOf(personalMessage)).toContain('needs the hash keccak256');
+  expect(await errorOf(personalMessage, '--verbatim')).toContain('requested');
+  // Typed data is valid without its JSON.
+  expect(await errorOf(`1901${'00'.repeat(64)}`, '--hash', 'keccak256')).toContain('requested');
 });

@@ -250,9 +250,10 @@ it('pasted hex is signed as a transaction, and a near miss names its option', as
   const asText = ['--hash', 'keccak256', '--file', file];
   for (const [args, code, advice] of [
     [['payroll', '--path', 'm/0/7', ...asText], 2, 'with --hex'],
-    [['payroll', '--hex', `${tx} \r`], 7, 'use --hash keccak256'],
-    [['wallet', ...asText, '--json'], 0, 'with --hex'],
-    [['wallet', '--hex', tx], 0, 'use --hash keccak256'],
+    [['payroll', '--hex', `${tx} \r`], 2, 'use --hash keccak256'],
+    [['payroll', '--hex', tx, '--verbatim'], 7, 'use --hash keccak256'],
+    [['wallet', ...asText], 2, 'with --hex'],
+    [['wallet', '--hex', tx, '--verbatim'], 0, ''],
   ] as const) {
     expect(await a.cli(['sign', ...args])).toMatchObject({
       code,

@@ -58,7 +58,7 @@ export const JSON_OUTPUT: HelpTable = {
         ],
         [
           'sign',
-          'It adds any `warnings`, and its `publicKey` is the key at `path`. For the key itself, `path` is `m` with ECDSA and absent otherwise.',
+          'Its `publicKey` is the key at `path`. For the key itself, `path` is `m` with ECDSA and absent otherwise.',
         ],
         ['key retire', 'It lists what depends on the key in `usage`.'],
         ['session ls', 'It lists every session of a request separately.'],

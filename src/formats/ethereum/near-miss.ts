@@ -16,6 +16,8 @@ export interface NearMiss {
   readonly hint: string;
   /** Whether the input is invalid, rather than a message that a key's rules might allow. */
   readonly isSyntaxError: boolean;
+  /** Whether Ethereum may accept the signature, and only the holders cannot check the message. */
+  readonly isUnchecked?: boolean;
 }
 
 type Input = Pick<MessageInput, 'message' | 'preimage'>;
@@ -88,7 +90,8 @@ function undecodable(input: Input): NearMiss | undefined {
   const hint = error.hint ?? (isSyntaxError ? 'correct the input at that position' : undefined);
   if (format === undefined || hint === undefined) return undefined;
   const verdict = isSyntaxError ? 'invalid' : 'holders cannot check this';
-  return { problem: `${verdict} ${NOUNS[format]}: ${error.message}`, hint, isSyntaxError };
+  const problem = `${verdict} ${NOUNS[format]}: ${error.message}`;
+  return { problem, hint, isSyntaxError, isUnchecked: !isSyntaxError };
 }
 
 function wrongHash(message: Uint8Array, hash: EcdsaHash): NearMiss | undefined {

@@ -5,7 +5,7 @@
  */
 import { unquoted } from './pasted-text.ts';
 import { readSshKey } from './ssh.ts';
-import type { Outcome, PlainKey } from './types.ts';
+import type { Expected, Outcome, PlainKey } from './types.ts';
 
 const KEY = /(?:^|[ \t])((?:ssh|ecdsa|sk)-\S+[ \t]+AAAA\S*)/;
 const FIELDS = /^("[^"]*"|\S+)\s*(.*)$/s;
@@ -18,32 +18,40 @@ export function withoutSshComment(line: string): string {
   return found === null ? line : line.slice(0, found.index + found[0].length);
 }
 
+/** Splits each line that has a key. A line of a `.pub` file has no signer. */
+const keyLines = (text: string) =>
+  text.split('\n').flatMap((raw) => {
+    const line = unquoted(raw);
+    const found = line.length > MAX_LINE ? null : KEY.exec(line);
+    if (found === null) return [];
+    const [, principals, options = ''] = FIELDS.exec(line.slice(0, found.index).trim()) ?? [];
+    const signer = principals && { principals: principals.replaceAll('"', ''), options };
+    return { keyText: found[1] ?? '', signer };
+  });
+
 /**
  * @param text with comments already removed.
  * @returns each Ed25519 and P-256 key, and the type name of each other key.
  */
-export function readSshKeys(text: string): readonly (PlainKey | string)[] {
-  return text.split('\n').flatMap((raw) => {
-    const line = unquoted(raw);
-    const found = line.length > MAX_LINE ? null : KEY.exec(line);
-    if (found === null) return [];
-    const key = readSshKey(found[1] ?? '');
-    const [, principals, options = ''] = FIELDS.exec(line.slice(0, found.index).trim()) ?? [];
-    if (typeof key !== 'object' || principals === undefined) return key ?? [];
-    return { ...key, signer: { principals: principals.replaceAll('"', ''), options } };
+export const readSshKeys = (text: string): readonly (PlainKey | string)[] =>
+  keyLines(text).flatMap(({ keyText, signer }) => {
+    const key = readSshKey(keyText);
+    return typeof key === 'object' && signer ? { ...key, signer } : (key ?? []);
   });
-}
+
+export const countSigners = (text: string): number =>
+  new Set(keyLines(text).flatMap(({ signer }) => (signer ? signer.principals : []))).size;
 
 const OPTION =
   /(?:(cert-authority)|(namespaces|valid-after|valid-before)="([^"\\]*)")(?:,(?!$)|$)/giy;
 
-/**
- * Checks a signature's namespace and time against the options on a key's line. Accepts any
- * principal.
- * @param now Unix time in seconds.
- */
-export function signerStatus({ signer }: PlainKey, namespace: string, now: number): Outcome {
-  if (signer === undefined) return { valid: true };
+/** Checks the expected principal, namespace and time against a key's line. */
+export function signerStatus({ signer }: PlainKey, expected: Expected): Outcome {
+  const { namespace, principal } = expected;
+  const now = Math.floor(expected.now / 1_000);
+  const invalid = (why: string): Outcome => ({ valid: false, why: `the key is listed ${why}` });
+  if (signer === undefined)
+    return principal === undefined ? { valid: true } : invalid('without a principal');
   const { principals, options } = signer;
   const parsed = [...options.matchAll(OPTION)];
   const values = new Map(
@@ -62,11 +70,12 @@ export function signerStatus({ signer }: PlainKey, namespace: string, now: numbe
       unsupported: `the line for this key starts with ${start}, which is not valid allowed_signers syntax`,
     };
   }
-  const invalid = (why: string): Outcome => ({ valid: false, why: `the key is listed ${why}` });
   if (values.has('cert-authority')) return invalid('only as a certificate authority');
   if (principals.split(',').every((name) => name === '' || name.startsWith('!'))) {
     return invalid('without a principal');
   }
+  if (principal !== undefined && !matchesList(principal, principals))
+    return invalid(`only for ${JSON.stringify(principals)}`);
   const namespaces = values.get('namespaces');
   if (namespaces !== undefined && !matchesList(namespace, namespaces)) {
     return invalid(`only for the namespaces ${JSON.stringify(namespaces)}`);

@@ -16,6 +16,7 @@ import { checkOpenPgp } from './openpgp-check.ts';
 import { plainCheck, verifyEd25519 } from './plain-check.ts';
 import { cannotVerify, fixedResult, OTHER_KEY } from './results.ts';
 import type {
+  Expected,
   FileCheck,
   KeyFile,
   MinisignSignature,
@@ -32,13 +33,6 @@ const CHANGED = 'the file or the signature was modified, or the signature is for
 /** Bounds the work: the file is hashed once for each key that could have made the signature. */
 const MAX_CANDIDATES = 64;
 
-export interface Expected {
-  /** The namespace that an SSH signature must have. */
-  readonly namespace: string;
-  /** Unix time in ms. */
-  readonly now: number;
-}
-
 /**
  * Starts a verification. The returned verifier's `finish` throws NOT_SUPPORTED if bzzz cannot
  * decide whether the signature is valid.
@@ -49,7 +43,7 @@ export function checkFile(
   signature: SignatureFile,
   expected: Expected,
 ): FileCheck<VerifyResult> {
-  const check = checkOf(keys, signature, expected.namespace, Math.floor(expected.now / 1_000));
+  const check = checkOf(keys, signature, expected);
   return {
     update: (chunk) => check.update(chunk),
     finish() {
@@ -64,12 +58,7 @@ export function checkFile(
   };
 }
 
-function checkOf(
-  keys: KeyFile,
-  signature: SignatureFile,
-  namespace: string,
-  now: number,
-): FileCheck {
+function checkOf(keys: KeyFile, signature: SignatureFile, expected: Expected): FileCheck {
   const isOpenPgp = signature.form === 'openpgp';
   // Keys from allowed_signers have restrictions that can be enforced only for SSH signatures.
   const plain = keys.plain.filter(({ signer }) => signature.form === 'ssh' || !signer);
@@ -82,8 +71,8 @@ function checkOf(
       hint: 'export the key in the matching format with `bzzz key export NAME --format F --out FILE`',
     });
   }
-  if (isOpenPgp) return checkOpenPgp(keys.openPgp, signature, now);
-  if (signature.form === 'ssh') return checkSsh(plain, signature, namespace, now);
+  if (isOpenPgp) return checkOpenPgp(keys.openPgp, signature, Math.floor(expected.now / 1_000));
+  if (signature.form === 'ssh') return checkSsh(plain, signature, expected);
   const ed25519 = plain.filter(({ publicKey }) => sshKeyType(publicKey) === SSH_ED25519);
   if (ed25519.length === 0) {
     return fixedResult({ unsupported: 'a P-256 key in SSH format can verify only SSH signatures' });
@@ -112,18 +101,17 @@ const best = (outcomes: readonly Outcome[]): Outcome =>
 function checkSsh(
   keys: readonly PlainKey[],
   { publicKey, namespace, hash: algorithm, signature }: SshSignature,
-  expected: string,
-  now: number,
+  expected: Expected,
 ): FileCheck {
   const lines = keys.filter((key) => equalBytes(key.publicKey, publicKey));
-  if (lines.length > 0 && namespace !== expected) {
-    const [actual, wanted] = [namespace, expected].map((name) => JSON.stringify(name));
+  if (lines.length > 0 && namespace !== expected.namespace) {
+    const [actual, wanted] = [namespace, expected.namespace].map((name) => JSON.stringify(name));
     return fixedResult({
       valid: false,
       why: `the signature is for namespace ${actual}, not ${wanted}`,
     });
   }
-  const allowed = best(lines.map((key) => signerStatus(key, namespace, now)));
+  const allowed = best(lines.map((key) => signerStatus(key, expected)));
   if (!allowed.valid) return fixedResult(allowed);
   const hash = createHash(algorithm);
   return {

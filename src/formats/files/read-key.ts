@@ -6,7 +6,7 @@
 import { createPublicKey } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import { oidText, readSequence, TAG } from '../der.ts';
-import { readSshKeys, withoutSshComment } from './allowed-signers.ts';
+import { countSigners, readSshKeys, withoutSshComment } from './allowed-signers.ts';
 import { readArmour } from './armour.ts';
 import { readBareValue } from './bare-value.ts';
 import { fileKind } from './file-kind.ts';
@@ -56,7 +56,8 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
   }
   const plain = found.filter((key) => typeof key === 'object');
   const keys = openPgp?.keys ?? [];
-  if (plain.length > 0 || (keys.length > 0 && !openPgp?.otherType)) return { plain, openPgp: keys };
+  if (plain.length > 0 || (keys.length > 0 && !openPgp?.otherType))
+    return { plain, openPgp: keys, signers: countSigners(outside) };
   const type = openPgp?.otherType ?? found.find((key) => typeof key === 'string');
   if (type !== undefined) {
     throw new BzzzError('NOT_SUPPORTED', `${path} has an unsupported key type: ${type}`, {

@@ -44,6 +44,17 @@ export interface OpenPgpKey {
 export interface KeyFile {
   readonly plain: readonly PlainKey[];
   readonly openPgp: readonly OpenPgpKey[];
+  /** How many different principal lists its `allowed_signers` lines have, whatever their key types. */
+  readonly signers?: number;
+}
+
+export interface Expected {
+  /** The namespace that an SSH signature must have. */
+  readonly namespace: string;
+  /** The principal that the key's line in an `allowed_signers` file must match. */
+  readonly principal?: string | undefined;
+  /** Unix time in ms. */
+  readonly now: number;
 }
 
 /** 64 bytes, as in RFC 8032. */

@@ -385,13 +385,14 @@ describe('offline sign', () => {
     expect(ran.stderr).toContain(problem);
   });
 
-  it('warns if it signs hex as text for Ethereum, and reads the hex with `--hex -`', async () => {
+  it('refuses to sign hex as text for Ethereum, and reads the hex with `--hex -`', async () => {
     const line = `offline sign ${keyOf('ecdsa-secp256k1').keyId} ${AB} --hash keccak256 --json`;
     const hex = Buffer.from('0x6869\r\n');
     const asText = await run(`${line} -`, hex);
-    expect(JSON.parse(asText.stdout).warnings).toEqual([expect.stringContaining('with --hex')]);
+    expect(JSON.parse(asText.stdout).error.message).toContain('the hex text');
+    expect(await run(`${line} --verbatim -`, hex)).toMatchObject({ code: 0 });
     const result = JSON.parse((await run(`${line} --hex -`, hex)).stdout);
-    expect([result.messageHash, result.warnings]).toEqual([hash('sha256', 'hi'), undefined]);
+    expect(result.messageHash).toBe(hash('sha256', 'hi'));
     expect(await run(`${line} --hex -`, Buffer.alloc(0))).toMatchObject({ code: 2 });
   });
 

@@ -16,7 +16,7 @@ import type { SourceOptions } from '../../offline/sources.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type MessageOptions, readMessage } from '../../terminal/input.ts';
 import { fields } from '../../terminal/text.ts';
-import { warnOfNearMiss } from './near-miss-warning.ts';
+import { refuseNearMiss } from './near-miss.ts';
 import { defaultOutOf, prepareSignatureFile } from './sign-file.ts';
 import {
   checkDerSuite,
@@ -44,6 +44,7 @@ async function prepare(
   }
   const message = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
   return async ({ name, suite }, sign) => {
+    await refuseNearMiss({ message }, options, async () => suite);
     if (format === 'raw') return Buffer.from(await sign(message));
     checkDerSuite(name, suite);
     return Buffer.from(signatureToDer(await sign(message)));
@@ -76,7 +77,6 @@ export async function signOffline(
       ...optionFields(chosen),
       publicKey: toHex(suiteOf(suite).publicKeyBytes(derived.publicKey)),
       ...(request && { digest: toHex(request.digest) }),
-      ...(request && isBinary && (await warnOfNearMiss(context, request, message))),
     };
     return request === undefined
       ? signFrost(quorum, derived, message, systemRandom)

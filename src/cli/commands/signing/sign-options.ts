@@ -7,6 +7,7 @@ import type { FileFormat } from '../../../formats/files/types.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import type { OptionFields } from '../../../mpc/policy/request-options.ts';
 import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 
 /**
  * `der` is the raw signature of an ECDSA key in the encoding that OpenSSL reads. `jws` is a token,
@@ -17,6 +18,8 @@ export type SignFormat = FileFormat | 'der' | 'jws';
 export interface FileOptions extends OptionFields {
   /** The path of the content whose hash is in the message. */
   readonly shown?: string;
+  /** Signs a message that looks like a misencoded Ethereum message. */
+  readonly verbatim?: boolean;
   readonly namespace?: string;
   readonly comment?: string;
   readonly clearsign?: boolean;
@@ -41,6 +44,7 @@ const FORMATS_BY_OPTION: Readonly<Record<keyof FileOptions, readonly SignFormat[
   hash: ['raw', 'der'],
   path: ['raw', 'der'],
   shown: ['raw', 'der'],
+  verbatim: ['raw', 'der'],
   namespace: ['ssh'],
   comment: ['minisign', 'signify', 'openpgp'],
   clearsign: ['openpgp'],
@@ -67,6 +71,15 @@ export function checkOptions(format: SignFormat, options: FileOptions): void {
     });
   }
 }
+
+/** The options of `verify` that apply only to SSH signatures. */
+export interface SshOptions {
+  readonly namespace?: string;
+  readonly principal?: string;
+}
+
+export const refuseSshOptions = ({ namespace, principal }: SshOptions): void =>
+  refuseOptions({ namespace, principal }, 'with a signature that is not in the ssh format');
 
 /** @throws NOT_SUPPORTED unless the key is an ECDSA key. */
 export function checkDerSuite(key: string, suite: string): void {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { BzzzError } from '../../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { pastedText } from '../../../formats/files/pasted-text.ts';
 import { FILE_FORMATS } from '../../../formats/files/types.ts';
@@ -27,16 +27,16 @@ import {
   readMessage,
   tooLargeToSign,
 } from '../../terminal/input.ts';
-import { refuseOptions } from '../../terminal/option-rules.ts';
 import type { ExistingFile } from '../../terminal/output-file.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
-import { warnOfNearMiss } from './near-miss-warning.ts';
+import { refuseNearMiss } from './near-miss.ts';
 import { requestSignature, signTimeouts } from './request-signature.ts';
 import {
   checkDerSuite,
   checkOptions,
   type FileOptions,
+  refuseSshOptions,
   type SignFormat,
   VERIFY_FILE_BYTES,
 } from './sign-options.ts';
@@ -104,13 +104,12 @@ async function sign(
       : await readInput(options.shown, maxBytes, tooLargeToSign(maxBytes));
   signTimeouts(context);
   const client = await context.client({ waitForStart: true });
+  await refuseNearMiss({ message: octets, preimage: shown }, options, () => suiteOf(client, key));
   const encode = format === 'der' ? await derEncoder(client, key) : (raw: string) => raw;
   const signed = await requestSignature(context, client, { ...signer, hash, path }, octets, shown);
   const done = { ...signed, signature: encode(signed.signature) };
-  if (options.out === '-' && !context.json) {
-    await warnOfNearMiss(context, signed, octets, shown);
+  if (options.out === '-' && !context.json)
     return context.data(hexBytes('signature', done.signature));
-  }
   if (options.out !== undefined && options.out !== '-') {
     const { writeOutput } = await loadOutputFile();
     await writeOutput(context, options.out, hexBytes('signature', done.signature), {
@@ -120,9 +119,8 @@ async function sign(
     });
   }
   const nameOf = await namesOrIds(context, client);
-  const warnings = await warnOfNearMiss(context, signed, octets, shown);
   context.result(
-    { ...done, ...warnings },
+    done,
     (s) =>
       fields([
         ['signature', s.signature],
@@ -143,6 +141,16 @@ async function sign(
       ]),
     ({ signature }) => [signature],
   );
+}
+
+/** Returns undefined for a token that may sign with the key, but not read it. */
+async function suiteOf(client: ControlClient, key: string): Promise<string | undefined> {
+  try {
+    return (await client.viewOfKey(key)).suite;
+  } catch (thrown) {
+    if (toBzzzError(thrown).code === 'UNAUTHORISED') return undefined;
+    throw thrown;
+  }
 }
 
 /**
@@ -274,7 +282,7 @@ async function verifySignature(
     const known = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
     return verifyNamed(context, known, given, dash, options);
   }
-  refuseOptions({ namespace: options.namespace }, 'with a signature that is not in the ssh format');
+  refuseSshOptions(options);
   const signature = Buffer.from(given).toString('hex');
   const octets = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
   const client = await context.client(KEY_LOOKUP);
@@ -361,6 +369,7 @@ export const addFormats = (command: Command): Command =>
       '--out <file>',
       'Write the signature to a file, or - for stdout (binary for raw and der)',
     )
+    .option('--verbatim', 'Sign a message that looks like a misencoded Ethereum message')
     .option('--namespace <name>', 'Signature namespace for the ssh format (default: file)')
     .option(
       '--comment <text>',
@@ -413,6 +422,7 @@ Without --out, the signature of a message from stdin is printed.`,
       'Verify with this public key file instead of a key name; no daemon is needed',
     )
     .option('--namespace <name>', 'Expected namespace of an ssh signature (default: file)')
+    .option('--principal <name>', 'Expected signer, if --key is an allowed_signers file')
     .addHelpText(
       'after',
       `
@@ -434,8 +444,8 @@ Not supported: RSA, DSA, Ed448, FIDO and OpenPGP ECDSA keys, SSH certificates, \
 not supported either, and a cleartext-signed message must have no unsigned text around it.
 
 Every key in the key file is trusted, in any mix of formats. In allowed_signers, the options
-namespaces, valid-after, valid-before and cert-authority are enforced, but any principal is
-accepted; to require one, use \`ssh-keygen -Y verify -I\`. Only the first minisign,
+namespaces, valid-after, valid-before and cert-authority are enforced, and a file that lists
+several signers needs --principal. Only the first minisign,
 signify or SSH signature in a file is checked. Keys in comments, such as lines that start
 with #, are ignored.
 

@@ -26,14 +26,13 @@ import {
 } from '../../terminal/input.ts';
 import { refuseOptions } from '../../terminal/option-rules.ts';
 import { visible } from '../../terminal/text.ts';
-import { VERIFY_FILE_BYTES } from './sign-options.ts';
+import { refuseSshOptions, type SshOptions, VERIFY_FILE_BYTES } from './sign-options.ts';
 
-export interface CheckOptions extends MessageOptions, OptionFields {
+export interface CheckOptions extends MessageOptions, OptionFields, SshOptions {
   readonly signature?: string;
   readonly signatureFile?: string;
   /** The content of `signatureFile`. It is read only once, because it may be a pipe. */
   readonly signatureBytes?: Uint8Array;
-  readonly namespace?: string;
 }
 
 /** The longest DER encoding. Signature files of other tools are longer. */
@@ -96,7 +95,7 @@ export async function verifyFile(
     const path = options.signatureFile ?? '--signature';
     return verifyOther(readKeyFile(file, keyFile), readSignatureFile(signature, path));
   }
-  refuseOptions({ namespace: options.namespace }, 'with a signature that is not in the ssh format');
+  refuseSshOptions(options);
   // Import lazily, because no other kind of key needs the curve libraries.
   const { verifyAnyEncoding } = await import('../../../mpc/policy/ecdsa-request.ts');
   const message = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
@@ -159,12 +158,16 @@ async function verifyWith(
       hint: 'remove these options',
     });
   }
-  if (signature.form !== 'ssh')
-    refuseOptions(
-      { namespace: options.namespace },
-      'with a signature that is not in the ssh format',
-    );
-  const expected = { namespace: options.namespace ?? NAMESPACE, now: Date.now() };
+  const { namespace = NAMESPACE, principal } = options;
+  const signers = key.signers ?? 0;
+  if (signature.form !== 'ssh') refuseSshOptions(options);
+  else if (signers === 0) refuseOptions({ principal }, 'without an allowed_signers file');
+  else if (signers > 1 && principal === undefined) {
+    throw new BzzzError('BAD_USAGE', `the allowed_signers file lists ${signers} signers`, {
+      hint: 'name the expected signer with --principal NAME',
+    });
+  }
+  const expected = { namespace, principal, now: Date.now() };
   const text = 'text' in signature ? signature.text : undefined;
   const isAlone = [options.file, options.message, options.hex, dash].every(
     (source) => source === undefined,

@@ -13,6 +13,7 @@ import { formatPath } from '../../../threshold/derivation/path.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readMessage } from '../../terminal/input.ts';
 import { visible } from '../../terminal/text.ts';
+import { refuseSshOptions } from './sign-options.ts';
 import type { CheckOptions } from './verify-file.ts';
 
 /** Returns the signature in a record, with the hash and path that verify it. @throws BAD_MESSAGE. */
@@ -52,6 +53,7 @@ export async function verifyAddress(
   [name, dash]: readonly (string | undefined)[],
   options: CheckOptions,
 ): Promise<number> {
+  refuseSshOptions(options);
   const hasMessage = (options.file ?? options.message ?? options.hex ?? dash) !== undefined;
   const message = hasMessage
     ? await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes)
