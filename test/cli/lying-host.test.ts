@@ -271,7 +271,7 @@ describe('hosts that a voter has admitted', () => {
     const impostor = { ...d.address, [field]: b.address[field] };
     await report([a.address, c.address, impostor]);
     d.address = impostor;
-    serve([d], { 'keys/k': KEY });
+    serve([d], { 'keys/k': KEY, status: { role: 'delegate' } });
     writeFileSync(join(home, 'share'), '{}', { mode: 0o600 });
     const { stderr } = await bzzz(
       `sign k --message m --share ~/share --endpoint ${b.address[field]}`,
