@@ -112,6 +112,31 @@ it('lists the holders of large content as its announcers', async () => {
   expect(holders.sort()).toEqual(hosts.map(({ peerId }) => peerId).sort());
 });
 
+// The tests below leave content that repair replicates later, which would change these sums.
+it.each([40_000, 600_000, 2_000_000])('keeps %i bytes off a nearly full disk', async (size) => {
+  const [writer, ...holders] = hosts as [Host, Host, Host];
+  const fill = ({ node: { store } }: Host): void => {
+    const reserve = reserveWith(async () => 64 * 2 ** 20 + 30_000);
+    vi.spyOn(store.blockFiles, 'reserve', 'get').mockReturnValue(reserve);
+  };
+  const used = (): number => total((host) => blocksOf(host).status().usedBytes);
+  const before = used();
+  for (const holder of holders) fill(holder);
+  await expect(put('full', randomBytes(size))).rejects.toMatchObject({
+    code: 'TOO_LARGE',
+    why: 'the disk of b, c is full or failing',
+  });
+  fill(writer);
+  await expect(put('full', randomBytes(size))).rejects.toMatchObject({
+    code: 'DISK_FAILED',
+    message: 'not enough disk space for large content',
+  });
+  expect(used()).toBe(before);
+  vi.restoreAllMocks();
+  expect(await put('full', randomBytes(size))).toMatchObject({ ack: 'quorum' });
+  await vi.waitUntil(() => used() === before + 3 * size, WAIT);
+});
+
 it('accepts a push only if it matches its list, and stores a repeated one once', async () => {
   const [sender, holder] = hosts as [Host, Host];
   const bytes = randomBytes(50_000);
@@ -142,28 +167,4 @@ it('does not count a holder whose response to a push has a false proof', async (
   const blocks = blocksOf(hosts[0]!);
   const { root } = await blocks.add([randomBytes(65_536)]);
   expect((await blocks.ensure(root)).holders).toEqual([hosts[0]!.peerId]);
-});
-
-it.each([40_000, 600_000, 2_000_000])('keeps %i bytes off a nearly full disk', async (size) => {
-  const [writer, ...holders] = hosts as [Host, Host, Host];
-  const fill = ({ node: { store } }: Host): void => {
-    const reserve = reserveWith(async () => 64 * 2 ** 20 + 30_000);
-    vi.spyOn(store.blockFiles, 'reserve', 'get').mockReturnValue(reserve);
-  };
-  const used = (): number => total((host) => blocksOf(host).status().usedBytes);
-  const before = used();
-  for (const holder of holders) fill(holder);
-  await expect(put('full', randomBytes(size))).rejects.toMatchObject({
-    code: 'TOO_LARGE',
-    why: 'the disk of b, c is full or failing',
-  });
-  fill(writer);
-  await expect(put('full', randomBytes(size))).rejects.toMatchObject({
-    code: 'DISK_FAILED',
-    message: 'not enough disk space for large content',
-  });
-  expect(used()).toBe(before);
-  vi.restoreAllMocks();
-  expect(await put('full', randomBytes(size))).toMatchObject({ ack: 'quorum' });
-  await vi.waitUntil(() => used() === before + 3 * size, WAIT);
 });
