@@ -466,6 +466,13 @@ class Run {
   }
 
   async #checkServices(host: Host): Promise<void> {
+    const { ada } = this.cluster;
+    const peer = this.#spare;
+    // With the spare, the honest hosts are no majority of the members, so writes would need mallory.
+    await this.cluster.until('roster change', async () => {
+      if (peer === undefined || !ada.node.roster.view.members.has(peer)) return;
+      await this.#services.commit(ada, { kind: 'remove', peer, reason: 'removed' });
+    });
     for (const [name, use] of Object.entries(this.#services.essential)) {
       this.#note(`checking ${name}`);
       await this.cluster.until(name, () => use(host));
