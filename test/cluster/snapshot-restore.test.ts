@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { dirname } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { ReplacementView } from '../../src/mpc/api/replacements.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
@@ -209,9 +210,9 @@ it('returns every key to 2 of 3 by replacing the third host', async () => {
   await machines.follow(guide('replace:keygen', { 'ada.pub': '' }) + join + guide('hosts:approve'));
   // An approval adds the recovery key that the new host reports over its connection.
   for (const node of [attic, cellar]) {
-    await until(`shed is connected to ${node.name}`, async () => {
-      const peers = await node.get<{ name: string; ready: boolean }[]>('/v1/peers');
-      return peers.some(({ name, ready }) => name === 'shed' && ready);
+    await until(`${node.name} has shed's recovery key`, async () => {
+      const plan = await node.get<ReplacementView>('/v1/replacements/plan?old=office&new=shed');
+      return plan.additions?.[0]?.recoveryKey !== undefined;
     });
   }
   const replace = 'bzzz roster replace office shed --yes office';
