@@ -68,8 +68,9 @@ export interface FileOptions extends LockOptions {
    */
   readonly force?: boolean | undefined;
   /**
-   * The file is part of a copied tree. A new file is not locked, which would start a process for
-   * each one. A file with hard links is replaced, so that nothing outside the tree changes.
+   * The file is part of a copied tree. A new file is not locked, which saves a process for each
+   * one. A secret still needs ln(1). A file with hard links is replaced, so that nothing outside the
+   * tree changes.
    */
   readonly inTree?: boolean | undefined;
   /** Registers the removal of temporary files, for a process that may end without unwinding. */
@@ -123,7 +124,8 @@ export class UserFile implements AsyncDisposable {
 
   /**
    * Waits for the lock. Locking a file again before releasing it is a deadlock.
-   * @throws file system errors, also if the file is not writable; the signal's reason.
+   * @throws CONFLICT if the file has hard links; file system errors, also if it is not writable; the
+   * signal's reason.
    */
   static async lock(path: string, options: FileOptions = {}): Promise<UserFile> {
     const file = new UserFile(path, options);
@@ -131,6 +133,8 @@ export class UserFile implements AsyncDisposable {
       while (!(await file.#acquire())) await file.#release();
       if (file.#lock?.isLocked === false) options.onUnlocked?.();
       if (file.#old?.readOnly !== undefined && !options.force) throw file.#old.readOnly;
+      if (file.#old !== undefined && !options.force && !options.inTree)
+        requireNoHardLinks(path, await file.#old.file.stat());
       return file;
     } catch (thrown) {
       await file[Symbol.asyncDispose]();
@@ -151,8 +155,8 @@ export class UserFile implements AsyncDisposable {
    * Replaces the content. Call it at most once.
    * @param approve runs when all of `content` is in the temporary file. If it returns false, the
    * file stays as it was.
-   * @throws CONFLICT if the file has hard links, or a program that ignores the lock has changed it
-   * since `read`; file system errors; any error of `content` or `approve`.
+   * @throws CONFLICT if a program that ignores the lock has changed the file since `read`;
+   * file system errors; any error of `content` or `approve`.
    */
   write(content: Content, approve?: Approve): Promise<void> {
     return this.#write(content, this.#options.secret === true && approve === undefined, approve);
@@ -168,13 +172,6 @@ export class UserFile implements AsyncDisposable {
     const { path } = target;
     const old = this.#old;
     const before = await old?.file.stat();
-    const { force, inTree } = this.#options;
-    if (before !== undefined && before.nlink > 1 && !force && !inTree) {
-      throw new BzzzError('CONFLICT', `cannot replace ${this.#path}: it has other hard links`, {
-        why: 'only one of its names could be replaced atomically',
-        hint: 'replace the file with a copy, or make the other names symbolic links',
-      });
-    }
     const isExposed = before !== undefined && (await wouldExpose(path, before, this.#options));
     const overwrite = async (source: Source, refused?: unknown): Promise<void> => {
       if (old === undefined || old.readOnly !== undefined) throw refused;
@@ -201,10 +198,12 @@ export class UserFile implements AsyncDisposable {
       if (isFaithful || old.readOnly !== undefined) {
         if (!isFaithful) await file.chmod((before?.mode ?? 0o600) & 0o777);
         await this.#checkUnchanged();
-        if (staged.isHidden && !(await giveName(file, staged.path)))
+        const { create } = this.#options;
+        // A link never replaces a file, so a new one needs no temporary name.
+        if (staged.isHidden && !(await giveName(file, create ? path : staged.path)))
           return await this.#write(file.createReadStream({ start: 0, autoClose: false }), false);
-        refused = await renameDurably(staged.path, path, this.#options.create);
-        if (refused === undefined) return;
+        if (!(staged.isHidden && create)) refused = await tryRename(staged.path, path, create);
+        if (refused === undefined) return await syncParent(path);
       }
     }
     await this.#checkUnchanged();
@@ -330,6 +329,15 @@ async function resolveTarget(path: string): Promise<Target> {
 export const isWrittenDirectly = async (path: string): Promise<boolean> =>
   (await resolveTarget(path)).kind !== 'file';
 
+/** @throws CONFLICT. */
+export function requireNoHardLinks(path: string, { nlink }: Pick<Stats, 'nlink'>): void {
+  if (nlink <= 1) return;
+  throw new BzzzError('CONFLICT', `cannot replace ${path}: it has other hard links`, {
+    why: 'only one of its names could be replaced atomically',
+    hint: 'replace the file with a copy, or make the other names symbolic links',
+  });
+}
+
 /** Whether another user has put an entry into a shared directory that has one of these modes. */
 async function isForeign(path: string, { uid }: Stats, modes: readonly number[]): Promise<boolean> {
   const dir = await stat(dirname(path));
@@ -372,7 +380,7 @@ async function copyAttributes(from: FileHandle, to: FileHandle): Promise<boolean
 /** Node's `link` does not follow the descriptor's entry in `/proc`, so ln(1) makes the call. */
 const giveName = (file: FileHandle, path: string): Promise<boolean> =>
   realpath('/proc/self/fd')
-    .then((descriptors) => succeeds('ln', '-L', `${descriptors}/${file.fd}`, path))
+    .then((descriptors) => succeeds('ln', '-LT', `${descriptors}/${file.fd}`, path))
     // The caller copies the content to a named file instead.
     .catch(() => false);
 
@@ -382,18 +390,21 @@ async function succeeds(tool: string, ...args: readonly string[]): Promise<boole
 }
 
 /** Returns the error if the directory or a mount does not allow the rename. */
-async function renameDurably(temporary: string, path: string, create = false): Promise<unknown> {
+async function tryRename(temporary: string, path: string, create = false): Promise<unknown> {
   try {
     await (create ? renameWithoutReplacing : rename)(temporary, path);
+    return undefined;
   } catch (thrown) {
     if (NO_RENAME.includes(systemCode(thrown))) return thrown;
     throw thrown;
   }
+}
+
+async function syncParent(path: string): Promise<void> {
   await syncDir(dirname(path)).catch((thrown: unknown) => {
     // Some file systems cannot sync a directory, and nobody can sync an unreadable one.
     if (!['EINVAL', 'ENOTSUP', 'EACCES', 'EPERM'].includes(systemCode(thrown))) throw thrown;
   });
-  return undefined;
 }
 
 interface Source {

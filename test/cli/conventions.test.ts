@@ -274,9 +274,11 @@ describe('--out', () => {
     const path = join(h.dir, 'app.sig');
     expect((await sign(path)).code).toBe(0);
     expect((await sign(path, { terminal: true })).stderr).toMatch(/app\.sig already exists/);
-    await writeFile(path, 'anything');
-    expect((await sign(path)).code).toBe(8);
-    expect(await readFile(path, 'utf8')).toBe('anything');
+    for (const text of ['anything', '5a'.repeat(32), `${'5a'.repeat(32)}\n`]) {
+      await writeFile(path, text);
+      expect((await sign(path)).code).toBe(8);
+      expect(await readFile(path, 'utf8')).toBe(text);
+    }
   });
 });
 

@@ -57,6 +57,16 @@ it('`sign --out -` prints only the binary signature', async () => {
   expect(bytes.toString('hex')).toBe(hex.trim());
 });
 
+it('`sign` refuses an output with hard links before it signs', async () => {
+  const out = join(h.dir, 'linked.sig');
+  await run(`sign release --message hi --out ${out}`);
+  linkSync(out, `${out}2`);
+  const before = h.node.calls.length;
+  const { code, stderr } = await run(`sign release --message hi --out ${out}`);
+  expect(stderr).toContain('it has other hard links');
+  expect([code, h.node.calls.length]).toEqual([8, before]);
+});
+
 it('a command that does not handle `-` cannot create that file', async () => {
   await expect(writeOutput({} as Context, '-', Uint8Array.of(1))).rejects.toMatchObject({
     code: 'BAD_USAGE',

@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   rmdirSync,
+  watch,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
@@ -44,6 +45,21 @@ describe('key share', () => {
     expect(await take(out)).toMatchObject({ code: 0, stderr: '' });
     h.node.set('settleShare', original);
     expect(settled()).toEqual([['settleShare', 'release', 'ab', true]]);
+  });
+
+  it('never stores the share under a temporary name, which a crash would leave behind', async () => {
+    const dir = join(h.dir, 'watched');
+    mkdirSync(dir);
+    const names = new Set<string | null>();
+    const watcher = watch(dir, (event, name) => event === 'rename' && names.add(name));
+    expect((await take(join(dir, 'share'))).code).toBe(0);
+    await vi.waitFor(() => expect(names).toContain('share')).finally(() => watcher.close());
+    expect([...names].filter((name) => name?.startsWith('share'))).toEqual(['share']);
+  });
+
+  it('returns the share to the daemon if the output is a device', async () => {
+    expect((await take('/dev/null')).code).toBe(8);
+    expect(settled()).toEqual([['settleShare', 'release', 'ab', false]]);
   });
 
   it('returns the share to the daemon if the file exists, and does not touch the file', async () => {

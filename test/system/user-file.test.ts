@@ -96,7 +96,7 @@ describe('replacing a file', () => {
   it('refuses a file with hard links, or changes only its own name', async () => {
     create(0o644);
     linkSync(file, join(dir, 'other'));
-    await expect(replaceFile(file, NEW)).rejects.toMatchObject({ code: 'CONFLICT' });
+    await expect(UserFile.lock(file)).rejects.toMatchObject({ code: 'CONFLICT' });
     await replaceFile(file, NEW, { force: true });
     expect([text(), text(join(dir, 'other'))]).toEqual(['new', 'the old content']);
     expect(readdirSync(dir)).toEqual(['file', 'other']);

@@ -4,19 +4,22 @@
  * @module
  */
 
+import { dirname } from 'node:path';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { BITCOIN_NETWORKS } from '../../formats/types.ts';
 import type { ExportResponse, LentShareResponse } from '../../mpc/api/responses.ts';
 import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
 import { removePrivateFile, writePrivateFile } from '../../storage/datadir.ts';
+import { syncDir } from '../../system/atomic-write.ts';
+import { isWrittenDirectly } from '../../system/user-file.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { oneOf, readInput } from '../terminal/input.ts';
 import { addNewKeyOptions, keyConfigFields, THRESHOLD } from '../terminal/key-options.ts';
-import { writeOutput } from '../terminal/output-file.ts';
+import { failure, writeOutput } from '../terminal/output-file.ts';
 import { readSecretInput, shareFile } from '../terminal/secret-input.ts';
 import { visible } from '../terminal/text.ts';
 import type { PrivateImportOptions } from './key-import.ts';
@@ -93,7 +96,7 @@ async function exportShare(context: Context, name: string, options: ExportOption
   }
   const client = await context.client({ waitForStart: true });
   const { text } = await client.invoke('POST /v1/keys/:name/share-export', { params: { name } });
-  await writeShare(options.out, text, 'create');
+  await writeShare(context, options.out, text);
   const document = { format: options.format, file: options.out, warning: WARNING };
   context.result(
     document,
@@ -137,7 +140,7 @@ async function storeLentShare(
       json: { receipt, written },
     });
   try {
-    await writeShare(out, text, 'create');
+    await writeShare(context, out, text);
     if (context.signal.aborted) {
       await removePrivateFile(out);
       throw context.signal.reason;
@@ -171,16 +174,26 @@ async function takeShareInOneStep(client: ControlClient, name: string, out: stri
   await writePrivateFile(out, new Uint8Array(0), 'create');
   try {
     const { text } = await client.invoke('POST /v1/keys/:name/share', { params: { name } });
-    await writeShare(out, text, 'replace');
+    const bytes = new TextEncoder().encode(text);
+    await writePrivateFile(out, bytes, 'replace').finally(() => bytes.fill(0));
   } catch (error) {
     await removePrivateFile(out);
     throw error;
   }
 }
 
-async function writeShare(out: string, text: string, mode: 'create' | 'replace'): Promise<void> {
+async function writeShare(context: Context, out: string, text: string): Promise<void> {
+  const fail = failure(out, {});
+  if (await isWrittenDirectly(out).catch(fail)) {
+    throw new BzzzError('CONFLICT', `${out} is not a regular file`, {
+      hint: 'specify a new file for the share',
+    });
+  }
   const bytes = new TextEncoder().encode(text);
-  await writePrivateFile(out, bytes, mode).finally(() => bytes.fill(0));
+  const options = { secret: true, create: true };
+  await writeOutput(context, out, bytes, options).finally(() => bytes.fill(0));
+  // `writeOutput` accepts a directory that cannot be synced, but this may be the only copy.
+  await syncDir(dirname(out)).catch(fail);
 }
 
 interface ImportOptions extends PrivateImportOptions {

@@ -333,7 +333,7 @@ const limitsOf = ({ role, ttl, hosts }: InviteOptions) => ({
 async function invite(context: Context, options: InviteOptions): Promise<void> {
   const { hosts, out } = options;
   const json = { ...limitsOf(options), noVoter: !options.voter };
-  if (out !== undefined) await requireSafeOverwrite(context, out, isInvitation);
+  if (out !== undefined) await requireSafeOverwrite(context, out, isInvitation, { force: true });
   const client = await context.client({ waitForStart: true });
   await (await import('./earlier-invitations.ts')).reviewInvitations(context, client);
   const issue = (host: typeof client) => host.invoke('POST /v1/invitations', { json });

@@ -13,6 +13,7 @@ import {
   type FileOptions,
   isWrittenDirectly,
   replaceFile,
+  requireNoHardLinks,
   UserFile,
 } from '../../system/user-file.ts';
 import { type Prompt, requireName } from './confirm.ts';
@@ -27,21 +28,18 @@ const HEAD_BYTES = 256;
 export interface ExistingFile {
   readonly size: number;
   readonly head: Uint8Array;
+  readonly nlink: number;
 }
 
-/**
- * Inspects a file. Returns undefined if there is nothing to lose: no file, an empty file, a pipe or
- * a device.
- */
+/** Inspects a file. Returns undefined if there is none, or for a pipe or a device. */
 async function inspect(path: string): Promise<ExistingFile | undefined> {
   try {
     // `-` is standard output. Opening a named pipe would wait for a writer.
     if (path === '-' || (await isWrittenDirectly(path))) return undefined;
     await using file = await open(path, 'r');
-    const info = await file.stat();
-    if (info.size === 0) return undefined;
+    const { size, nlink } = await file.stat();
     const { buffer, bytesRead } = await file.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
-    return { size: info.size, head: buffer.subarray(0, bytesRead) };
+    return { size, nlink, head: buffer.subarray(0, bytesRead) };
   } catch {
     // The file is missing or unreadable. If it cannot be written either, the later write reports
     // that.
@@ -60,6 +58,7 @@ const overwritePrompt = (path: string, { size }: ExistingFile): Prompt => ({
  * the overwrite by typing the file's name.
  * @param options.why the error's reason, if the caller can describe the mismatch more precisely.
  * @param options.mayAsk false if a prompt would consume the command's input.
+ * @param options.force as for `writeOutput`. Otherwise hard links are refused before any work.
  * @throws CONFLICT or BAD_USAGE.
  */
 export async function requireSafeOverwrite(
@@ -69,10 +68,12 @@ export async function requireSafeOverwrite(
   {
     why = 'the file contains a different kind of data than this command writes',
     mayAsk = true,
+    force = false,
   } = {},
 ): Promise<void> {
   const found = await inspect(path);
-  if (found === undefined) return;
+  if (found !== undefined && !force) requireNoHardLinks(path, found);
+  if (found === undefined || found.size === 0) return;
   if (isOfKind(found))
     return context.inform(`${visible(path)} already exists and will be overwritten`);
   if (!mayAsk || !context.interactive || context.json) {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { isUtf8 } from 'node:buffer';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { pastedText } from '../../../formats/files/pasted-text.ts';
@@ -49,7 +50,9 @@ const isRawSize = (size: number): boolean => Object.values(SIGNATURE_BYTES).incl
 /** A DER signature is a sequence of at most 72 bytes that starts with an integer. */
 const isDer = (head: Uint8Array, size: number): boolean =>
   size <= 72 && head[0] === 0x30 && head[1] === size - 2 && head[2] === 0x02;
-const isSignature = ({ size, head }: ExistingFile): boolean => isRawSize(size) || isDer(head, size);
+/** Text, such as a private key in hex, can have the size of a signature. */
+const isSignature = ({ size, head }: ExistingFile): boolean =>
+  (isRawSize(size) && !isUtf8(head)) || isDer(head, size);
 
 const SIGN_FORMATS: readonly SignFormat[] = [...FILE_FORMATS, 'der', 'jws'];
 
@@ -400,7 +403,7 @@ export function addSigning(program: Command, act: Act): void {
       'after',
       `
 Except for raw, new signature files have mode 0644. The command asks before it overwrites
-anything but a signature. In a script it fails instead, unless the format is raw.
+anything but a signature. In a script it fails instead.
 Without --out, the signature of a message from stdin is printed.`,
     )
     .action(
