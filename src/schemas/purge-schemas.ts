@@ -6,7 +6,13 @@ import { z } from 'zod';
 import { count, peerId, type ViewOf } from '../base/api-schemas.ts';
 import { acknowledgement, address } from './schemas.ts';
 
-export const purgeRequest = z.strictObject({ address, ack: acknowledgement.optional() });
+export const purgeRequest = z.strictObject({
+  address,
+  ack: acknowledgement.optional(),
+  ifVersion: count
+    .optional()
+    .meta({ description: 'Erase nothing unless this is the latest version' }),
+});
 
 const hosts = (description: string) => z.array(peerId).meta({ description });
 

@@ -50,6 +50,7 @@ it('reports pending hosts, snapshots, and the files that keep the content', asyn
   const { code, stdout, stderr } = await run('note');
   expect([code, purged]).toEqual([0, [at('note')]]);
   expect(stdout).toMatch(/^pending .*\nsnapshots +existing snapshots still have the content$/m);
+  expect(stdout).toContain('check with `bzzz rm --purge note --if-version 3`');
   expect(stderr).toMatch(/not erased, because it is also in a version of copy/);
 });
 
@@ -87,7 +88,8 @@ it.each([
   [['note', '--yes', 'other'], 'does not match the name of the file'],
   [['old'], 'bzzz rm -r --purge old/'],
   [['-r', '/'], 'it is the root of the file store'],
-  [['note', '--if-version', '1'], '--if-version cannot be used with --purge'],
+  [['note', '--request', '1'], '--request cannot be used with --purge'],
+  [['-r', 'old', '--if-version', '1'], '--if-version cannot be used with a directory'],
   [['--list'], 'needs the path'],
   [[`bafkrei${'a'.repeat(52)}`], 'needs the path'],
 ])('purges nothing for %j', async (args, message) => {

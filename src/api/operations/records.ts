@@ -367,8 +367,11 @@ const purgeRecord = operation({
   isReplicated: true,
   body: purgeRequest,
   response: purged,
-  run: ({ addresses }, { body: { address, ack } }) =>
-    addresses.purge(address, ack === undefined ? {} : { require: ack }),
+  run: ({ addresses }, { body: { address, ack, ifVersion } }) =>
+    addresses.purge(address, {
+      ...(ack !== undefined && { require: ack }),
+      ...(ifVersion !== undefined && { ifVersion }),
+    }),
 });
 
 const listContents = operation({

@@ -12,6 +12,7 @@ import { confirm, type Prompt } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { addressRows, displayName, withPath } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
+import { parseInteger } from '../terminal/input.ts';
 import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields } from '../terminal/text.ts';
 import { listingWarnings, waitingForRateLimit } from './content/batch.ts';
@@ -37,6 +38,12 @@ interface Selection {
   readonly isDirectory: boolean;
 }
 
+interface PurgeRequest {
+  readonly address: string;
+  readonly ack: string | undefined;
+  readonly ifVersion?: number | undefined;
+}
+
 /** Hosts erase concurrent purges together, which saves most of the work. */
 const PARALLEL = 64;
 const MAX_LISTED_FILES = 10;
@@ -48,8 +55,8 @@ export async function purgeArgument(
   text: string,
   flags: PurgeFlags,
 ): Promise<void> {
-  const { ifVersion, request, recursive } = flags;
-  refuseOptions({ ifVersion, request }, 'with --purge');
+  const { request, recursive } = flags;
+  refuseOptions({ request }, 'with --purge');
   const tree = recursive === true ? await treeToRemove(client, text, flags, true) : undefined;
   if (tree !== undefined) {
     context.warn([...listingWarnings(tree)]);
@@ -71,11 +78,19 @@ async function purge(
   context: Context,
   client: ControlClient,
   selection: Selection,
-  { yes, ack }: PurgeFlags,
+  { yes, ack, ifVersion }: PurgeFlags,
 ): Promise<void> {
   const { addresses, isDirectory } = selection;
+  const how = {
+    ack,
+    ifVersion: ifVersion === undefined ? undefined : parseInteger('--if-version', ifVersion),
+  };
   await confirm(context, yes, async () => promptFor(selection));
-  const first = await purgeEach(context, client, addresses, ack);
+  const first = await purgeEach(
+    context,
+    client,
+    addresses.map((address) => ({ address, ...how })),
+  );
   // A content may have been kept only for a file that was purged a moment later.
   const all = new Set(first.map(({ address }) => address));
   const outdated = first.filter(({ address, kept }) =>
@@ -84,8 +99,7 @@ async function purge(
   const again = await purgeEach(
     context,
     client,
-    outdated.map(({ address }) => address),
-    ack,
+    outdated.map(({ address }) => ({ address, ack })),
   );
   const files = [...new Map([...first, ...again].map((one) => [one.address, one])).values()];
   const nameOf = await namesOrIds(context, client);
@@ -113,26 +127,33 @@ function promptFor({ addresses, names, isDirectory }: Selection): Prompt {
 async function purgeEach(
   context: Context,
   client: ControlClient,
-  addresses: readonly string[],
-  ack: string | undefined,
+  requests: readonly PurgeRequest[],
 ): Promise<readonly PurgeResponse[]> {
   const done = new Map<string, PurgeResponse>();
-  const purgeOne = async (address: string): Promise<void> => {
-    const request = () => client.invoke('POST /v1/records/purge', { json: { address, ack } });
-    done.set(address, await waitingForRateLimit(context, request));
+  const purgeOne = async (json: PurgeRequest): Promise<void> => {
+    const request = () => client.invoke('POST /v1/records/purge', { json });
+    done.set(json.address, await waitingForRateLimit(context, request));
   };
   try {
-    await forEachConcurrently(addresses, PARALLEL, purgeOne);
+    await forEachConcurrently(requests, PARALLEL, purgeOne);
   } catch (thrown) {
-    if (done.size > 0) context.warn([`only ${done.size} of ${addresses.length} files were purged`]);
+    if (done.size > 0) context.warn([`only ${done.size} of ${requests.length} files were purged`]);
     throw thrown;
   }
-  return addresses.flatMap((address) => done.get(address) ?? []);
+  return requests.flatMap(({ address }) => done.get(address) ?? []);
 }
 
 const hostsIn = (files: readonly PurgeResponse[], group: 'erased' | 'pending' | 'old') => [
   ...new Set(files.flatMap((one) => one[group])),
 ];
+
+/** Without `--if-version`, the check would erase versions that were written in the meantime. */
+function pendingNote(files: readonly PurgeResponse[]): string {
+  const last = files.findLast(({ pending }) => pending.length > 0);
+  if (last === undefined) return '';
+  const check = `bzzz rm --purge ${shellQuote(displayName(last.address))} --if-version ${last.version}`;
+  return ` (offline or still erasing; check with \`${check}\`, and run \`bzzz doctor\` on a host that stays pending)`;
+}
 
 function resultText(
   files: readonly PurgeResponse[],
@@ -152,11 +173,7 @@ function resultText(
     ...(isDirectory ? [] : files.flatMap(({ address }) => addressRows(address))),
     ['purged', isDirectory ? `${versions} of ${counted(files.length, 'file')}` : versions],
     ...row(erasesAny ? 'erased on' : 'recorded on', erased),
-    ...row(
-      'pending',
-      pending,
-      ' (offline or still erasing; repeat this command to check, and run `bzzz doctor` on a host that stays pending)',
-    ),
+    ...row('pending', pending, pendingNote(files)),
     ...row('not erased', old, ' (release 0.3 keeps the content until it is upgraded)'),
     ['snapshots', 'existing snapshots still have the content'],
   ]);

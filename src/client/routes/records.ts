@@ -127,7 +127,7 @@ export interface RecordsRoutes {
     };
   };
   'POST /v1/records/purge': {
-    body: { address: string; ack?: Ack };
+    body: { address: string; ack?: Ack; ifVersion?: number };
     result: {
       address: string;
       version: number;
