@@ -120,6 +120,16 @@ it('an address accepts a host name or peer ID as its agent', async () => {
 });
 
 describe('versions', () => {
+  it('that follow a purge survive its repetition with --if-version', async () => {
+    const purge = (version: string) => run(a, ['rm', '--purge', 'leak', '--if-version', version]);
+    await put(a, 'leak', 'a leaked secret');
+    for (const version of ['1', '1', '2'])
+      expect((await purge(version)).stdout).toMatch(/^purged +1 version\nerased on +n\d, n\d$/m);
+    await put(b, 'leak', 'its replacement');
+    expect((await purge('2')).code).toBe(8);
+    expect(await output(a, 'get', 'leak')).toBe('its replacement');
+  });
+
   it('are selected by everything that `history` prints, also in a conflict', async () => {
     const path = 'at/page.md';
     await put(a, path, 'base\n');
@@ -383,9 +393,21 @@ describe('directories', () => {
     await fails(2, 'nothing was copied, because of 3 problems', 'put', 'checked', '--file', source);
     expect(await listed('checked')).toBe('');
     const exclude = ['bad*', '/huge', '\u00fc'].flatMap((name) => ['--exclude', name]);
-    const { stdout, stderr } = await run(a, ['put', 'checked', '--file', source, ...exclude]);
-    expect(stdout).toBe('copied  checked/ok\nchecked/: 1 file copied, 3 skipped\n');
-    expect(stderr).toMatch(/empty directory\n.*symbolic link\n.*not a regular file\n$/);
+    const { code, stdout, stderr } = await run(a, ['put', 'checked', '--file', source, ...exclude]);
+    expect([code, stdout]).toEqual([8, 'copied  checked/ok\n']);
+    expect(stderr).toMatch(
+      /empty directory\n.*symbolic link\n.*regular file\n.*1 file copied, 3 sk/,
+    );
+    const again = await summary(
+      'put',
+      'checked',
+      '--file',
+      source,
+      ...exclude,
+      '--exclude',
+      'link',
+    );
+    expect(again).toBe('checked/: 0 files copied, 1 unchanged, 2 skipped');
   });
 
   it.each([[[]], [['--for', 'self']]])('replace only unmodified copies %j', async (readers) => {
@@ -400,6 +422,22 @@ describe('directories', () => {
     expect(filesIn(out)).toEqual({ a: 'two', b: 'mine' });
     await output(a, 'get', path, '--out', out, '--force');
     expect(filesIn(out)).toEqual({ a: 'two', b: 'two' });
+  });
+
+  it('keep the last copy of purged content', async () => {
+    const out = local({ a: 'one' });
+    await put(a, 'purged/a', 'one');
+    await output(a, 'rm', '--purge', 'purged/a');
+    await put(a, 'purged/a', 'two');
+    await fails(8, 'a has content that is not stored', 'get', 'purged', '--out', out);
+    expect(filesIn(out)).toEqual({ a: 'one' });
+  });
+
+  it('are the only argument for which `get` accepts --force', async () => {
+    const out = local();
+    await put(a, 'forced/a', 'text');
+    await fails(2, '--force', 'get', 'forced/a', '--out', out, '--force');
+    expect(filesIn(out)).toEqual({});
   });
 
   it('do not share a local file between names that differ in case', async () => {
@@ -431,7 +469,7 @@ describe('directories', () => {
       expect(filesIn(outside)).toEqual({ a: 'old' });
     }
     linkSync(join(outside, 'a'), join(out, 'a'));
-    expect(await summary('get', 'jail', '--out', out, '--force')).toMatch(/2 files copied, 2 skip/);
+    await fails(8, '2 files copied, 2 skipped', 'get', 'jail', '--out', out, '--force');
     expect(filesIn(outside)).toEqual({ a: 'old', 'out/a': 'new', 'out/sub/b': 'new' });
   });
 

@@ -40,6 +40,8 @@ export interface Batch<T extends Item> {
   /** Files that are already known to need no work. */
   readonly unchanged?: readonly Item[];
   readonly skipped?: readonly Problem[];
+  /** Set if `skipped` has content. The batch then fails after it has copied the other files. */
+  readonly incomplete?: BzzzError | undefined;
   /** Read when the work has ended. */
   readonly warnings: ReadonlySet<string>;
   /** Errors that affect only one file. Any other error stops the batch. */
@@ -116,6 +118,7 @@ export async function runBatch<T extends Item>(context: Context, batch: Batch<T>
     .filter(([, list]) => list.length > 0)
     .map(([outcome, list]) => `, ${list.length} ${outcome}`);
   const summary = `${directoryName(directory)}: ${counted(done.length, 'file')} ${verb}${others.join('')}`;
+  cause ??= batch.incomplete;
   if (cause === undefined) return context.result(withPath(result), () => `${summary}\n`);
   // The advice for one write that timed out names an option that a batch does not have.
   const advice = cause.code === 'TIMEOUT' ? 'check `bzzz health`' : cause.hint;

@@ -1,7 +1,7 @@
 /**
  * `get` into a local directory. Any host can choose the stored names, so they are confined to that
  * directory: they contain no `..`, and no symbolic link inside it is followed. Local files that the
- * store lacks are kept, and so are those whose content it lacks.
+ * store lacks are kept. Local changes are never overwritten without `--force`.
  * @module
  */
 
@@ -105,6 +105,10 @@ export async function getTree(
     verb: 'copied',
     items,
     skipped,
+    incomplete:
+      skipped.length === 0
+        ? undefined
+        : new BzzzError('CONFLICT', 'some stored files have no valid file name', { hint: RENAME }),
     warnings: listingWarnings(listing),
     continuesAfter: [...UNREADABLE, 'CONFLICT', 'DISK_FAILED'],
     async work(item) {
@@ -229,7 +233,7 @@ async function download(
     }
     if (found && !force && !(hash && (await isStoredVersion(client, address, file, hash)))) {
       throw new BzzzError('CONFLICT', `${file} has content that is not stored`, {
-        why: 'it matches no recent version of the file, so replacing it would lose data',
+        why: 'it matches no recent version that is still readable, so replacing it would lose data',
         hint: 'store it with `bzzz put`, move it away, or add --force to replace it',
       });
     }
@@ -256,7 +260,7 @@ async function isStoredVersion(
   const query = { address, limit: COMPARED_VERSIONS.byHash };
   const history = await client.invoke('GET /v1/records/history', { query });
   const versions = history.flatMap((one) => [one, ...one.siblings]).reverse();
-  if (versions.some(({ pin }) => pin === hash)) return true;
+  if (versions.some(({ pin, dropped, purged }) => pin === hash && !dropped && !purged)) return true;
   const encrypted = versions.flatMap(({ pin, type }) =>
     pin && type === ENCRYPTED_TYPE ? pin : [],
   );
@@ -265,7 +269,7 @@ async function isStoredVersion(
     try {
       if (await isSameStream(plaintext, () => createReadStream(file))) return true;
     } catch (thrown) {
-      // A version that this client cannot read is no copy of the file.
+      // A version that this client cannot read cannot be compared.
       if (!UNREADABLE.includes(toBzzzError(thrown).code)) throw thrown;
     }
   }

@@ -71,11 +71,19 @@ async function saveFile(
   out: string,
 ): Promise<string | undefined> {
   const address = await addressArgument(client, path);
+  const removed = options.at !== undefined;
+  if (options.force) {
+    const directory = await onlyDirectory(client, address, { removed });
+    if (directory !== undefined) return directory;
+    throw new BzzzError('BAD_USAGE', '--force can only be used with a directory', {
+      why: `${path} is a single file, or was not found`,
+      hint: 'remove --force, or end the path of a directory with a slash',
+    });
+  }
   const keepsName = out.endsWith('/') || (await isLocalDirectory(out));
   try {
     await getFile(context, client, address, options, out, keepsName);
   } catch (thrown) {
-    const removed = options.at !== undefined;
     const directory = mayBeDirectory(thrown)
       ? await onlyDirectory(client, address, { removed })
       : undefined;

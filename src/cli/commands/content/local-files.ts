@@ -21,6 +21,8 @@ export interface LocalFile {
   readonly size: number;
 }
 
+export const IS_LINK = 'is a symbolic link';
+
 interface LocalTree {
   readonly files: LocalFile[];
   readonly skipped: Problem[];
@@ -56,7 +58,7 @@ export async function scanTree(
     } else if (info === undefined || info.isDirectory()) {
       await visitChildren(file, relative === '' ? '' : `${relative}/`);
     } else {
-      const reason = info.isSymbolicLink() ? 'is a symbolic link' : 'is not a regular file';
+      const reason = info.isSymbolicLink() ? IS_LINK : 'is not a regular file';
       tree.skipped.push({ file, reason });
     }
   };

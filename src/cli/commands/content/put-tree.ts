@@ -8,7 +8,7 @@ import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { PeerId } from '../../../base/brands.ts';
-import { toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { sizeText } from '../../../base/size-text.ts';
 import { forEachConcurrently } from '../../../base/worker-pool.ts';
@@ -32,7 +32,7 @@ import {
   type StoredFile,
 } from './directories.ts';
 import { checkExcludes } from './exclude.ts';
-import { contentHashOf, type LocalFile, scanTree } from './local-files.ts';
+import { contentHashOf, IS_LINK, type LocalFile, scanTree } from './local-files.ts';
 import { isSameStream, readersOf, streamContent, withPin } from './read.ts';
 
 interface TreeUpload {
@@ -90,6 +90,12 @@ export async function putTree(
     items: all.filter((item) => !unchanged.has(item)),
     unchanged: [...unchanged],
     skipped,
+    // Empty directories, sockets and pipes have no content to lose.
+    incomplete: skipped.some(({ reason }) => reason === IS_LINK)
+      ? new BzzzError('CONFLICT', 'symbolic links cannot be stored', {
+          hint: 'skip them with --exclude, or replace them with copies',
+        })
+      : undefined,
     warnings,
     continuesAfter: ['NOT_FOUND', 'DISK_FAILED', 'TOO_LARGE', 'BAD_USAGE'],
     async work({ address, file }) {
@@ -183,7 +189,8 @@ async function isAvailable(client: ControlClient, address: string): Promise<bool
     await finished(Readable.from(streamContent(client, { address }, true)).resume());
     return true;
   } catch (thrown) {
-    // The daemon ends a response at a missing block. If it is really gone, the write reports that.
+    // The daemon ends a response at a missing block. If the daemon is really down, the following
+    // write fails.
     if (isMissing(thrown) || toBzzzError(thrown).code === 'DAEMON_UNREACHABLE') return false;
     throw thrown;
   }
