@@ -11,7 +11,7 @@
  *   again.
  * - The node is a learner until it has copied the stored files from members whose roster is no newer
  *   than its own. A learner is never promoted, so a promotion that it receives until then is older
- *   than the restore, and makes it abstain too.
+ *   than the restore, and makes it abstain too. A sole voter therefore promotes no other host until then.
  *
  * Backing up the votes would not help, because the backup would still lack the later ones. Starting
  * in a much higher term would prevent conflicting votes, but not conflicting acceptances.
@@ -89,7 +89,7 @@ export class Abstention {
     this.#listener = listener;
   }
 
-  /** Call this once the node is no learner. Any later promotion is then newer than the restore. */
+  /** Call this once the node is no longer a learner. Any later promotion is then newer than the restore. */
   caughtUp(): void {
     if (this.#stage === undefined) void this.#deleteMarker();
   }

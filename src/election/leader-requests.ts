@@ -25,7 +25,10 @@ import { noLeader, retryUntilDone } from './retry-request.ts';
 
 export interface RequestsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
-  readonly roster: Pick<RosterService, 'view' | 'chain' | 'extend' | 'onChange'>;
+  readonly roster: Pick<
+    RosterService,
+    'view' | 'chain' | 'extend' | 'onChange' | 'assertMayCommit'
+  >;
   readonly direct: Pick<Direct, 'request' | 'connected'>;
   readonly watch: LeaderWatch;
   /** Requests to the local machine, used while this node is the leader. */
@@ -103,6 +106,7 @@ export class LeaderRequests {
   ): Promise<Epoch> {
     const { clock, requests } = this.#deps;
     const deadline = clock.now() + waitMs;
+    this.#deps.roster.assertMayCommit(change);
     await this.#assertQuorumRemains(change, Math.min(waitMs, LIMITS.connectingMs));
     const more = { ...(invitationId && { invitationId }), ...(endorsements && { endorsements }) };
     const time = clock.wallMs();

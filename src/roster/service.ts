@@ -116,6 +116,7 @@ export class RosterService {
   #certifier: Certifier | undefined;
   #collect: Collector = async () => [];
   #checkJoinRequest: ((view: RosterView) => void) | undefined;
+  #checkCommit: ((change: Change) => void) | undefined;
   #admissionGuard: ((chain: Chain) => Promise<void>) | undefined;
   #refusal: (() => BzzzError) | undefined;
   readonly #writes = new SerialQueue();
@@ -199,6 +200,16 @@ export class RosterService {
   /** Lets `check` refuse, by throwing, to propose the admission that a host has requested. */
   guardJoinRequests(check: (view: RosterView) => void): void {
     this.#checkJoinRequest = check;
+  }
+
+  /** Lets `check` refuse, by throwing, a change that this node would commit. */
+  guardCommits(check: (change: Change) => void): void {
+    this.#checkCommit = check;
+  }
+
+  /** The leader calls this before it commits a change. @throws the errors of {@link guardCommits}. */
+  assertMayCommit(change: Change): void {
+    this.#checkCommit?.(change);
   }
 
   /**
@@ -614,6 +625,7 @@ export class RosterService {
       refusal,
     };
     const body = soleVoterBody(this.#chain, this.self, this.#signed?.body, request);
+    this.assertMayCommit(change);
     const signature = signBody(clusterId, signer, body, body.term);
     const entry = assembleEntry(clusterId, body, body.term, [signature]);
     await this.#append([entry], entry);

@@ -38,7 +38,7 @@ export interface VotersTaskDeps extends Pick<Env, 'clock' | 'log'> {
   readonly network: Network;
   readonly election: ElectionService;
   readonly ranking: VoterRanking;
-  readonly transfer: Pick<StateTransfer, 'isSynced' | 'isEnabled'>;
+  readonly transfer: Pick<StateTransfer, 'isSynced' | 'isEnabled' | 'isRestoring'>;
   /**
    * Whether a majority of the current voters has the latest table of background jobs. The voters
    * may change only then, or jobs could be lost.
@@ -131,6 +131,8 @@ export async function haveVotersSynced(
   change: Change,
 ): Promise<boolean> {
   if (change.kind !== 'promote' && change.kind !== 'demote') return true;
+  // A restored sole voter refuses promotions until it has caught up.
+  if (transfer.isRestoring && roster.view.voters.length === 1) return false;
   const added = change.kind === 'promote' ? [change.peer] : [];
   const voters = [...roster.view.voters.filter((voter) => voter !== change.peer), ...added];
   const online = [roster.self, ...network.direct.connected()];

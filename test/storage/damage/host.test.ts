@@ -11,7 +11,8 @@ import { dataDirPaths } from '../../../src/storage/datadir.ts';
 import { lastRun } from '../../../src/storage/format.ts';
 import { decodeIdentity } from '../../../src/storage/identity.ts';
 import { withFlippedBit } from '../../../src/storage/leveldb/crc32c.ts';
-import type { Host } from '../../budget/world.ts';
+import { initNode, joinNode } from '../../../src/storage/setup.ts';
+import { approve, type Host } from '../../budget/world.ts';
 import { until } from '../../net/support.ts';
 import { testRandom } from '../../support/world.ts';
 import { contentsOf, copyDir, fileLike, filesIn, withStore } from './files.ts';
@@ -200,10 +201,53 @@ it('does not vote after it has lost its promotion', { timeout: 60_000 }, async (
       async ({ node, peerId }) => {
         await until('it has its promotion', () => node.roster.view.voters.includes(peerId));
         expect(node.abstention?.stage).toBe('voter');
-        expect(node.leadership.failures()).toMatchObject([{ id: 'election-stopped' }]);
+        expect(node.leadership.election.health().status).toBe('failed');
+        // A restart would not help.
+        expect(node.unready().map(({ id }) => id)).not.toContain('election-stopped');
       },
       { BZZZ_DHT_BOOTSTRAP_NODES: peer.node.network.addresses().join(',') },
     ),
+  );
+});
+
+it('promotes no host as the only voter until it has caught up', { timeout: 90_000 }, async () => {
+  const dirOf = (name: string): string => join(top, 'sole', name);
+  const beside = (host: Host, name: string, work: (peer: Host) => Promise<void>) =>
+    withHost(dirOf(name), work, {
+      BZZZ_DHT_BOOTSTRAP_NODES: host.node.network.addresses().join(','),
+    });
+  const untilLeads = ({ node }: Host) => until('a leader', () => node.leadership.election.isLeader);
+  await initNode(dirOf('attic'), 'lab', 'attic');
+  await withHost(dirOf('attic'), async (host) => {
+    await untilLeads(host);
+    for (const [name, role] of Object.entries({ shed: 'observer', cellar: 'persistent' })) {
+      const invited = await host.call<{ invitation: string }>('POST', '/v1/invitations', { role });
+      await joinNode(dirOf(name), invited.invitation);
+      await beside(host, name, ({ node }) =>
+        until(`${name} is admitted`, () => node.roster.status === 'member', 20_000),
+      );
+    }
+  });
+  await salvageDataDir(dataDirPaths(dirOf('attic')), Date.now());
+  await withHost(dirOf('attic'), (host) =>
+    beside(host, 'cellar', async (peer) => {
+      await Promise.all([untilReady(host, peer), untilLeads(host)]);
+      const shed = [...host.node.roster.view.members.values()].find(
+        (one) => one.role === 'observer',
+      );
+      await approve(host, 'promote', peer.peerId);
+      const promote = () => approve(peer, 'promote', peer.peerId);
+      await expect(promote()).rejects.toMatchObject({
+        why: expect.stringContaining(host.node.network.names.reference(shed!.peerId)),
+        message: expect.stringContaining('the only voter was restored'),
+      });
+      await beside(host, 'shed', async () => {
+        await until('it has caught up', () => host.node.learner === undefined, 20_000);
+        await promote();
+      });
+      expect(host.node.roster.view.voters).toHaveLength(2);
+      expect(host.node.abstention?.stage).toBeUndefined();
+    }),
   );
 });
 

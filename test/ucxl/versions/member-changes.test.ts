@@ -356,6 +356,23 @@ describe('hosts that are gone', () => {
     expect(await lan.read(a)).toBe(1);
   });
 
+  it('a restored host stays a learner while its sources have a newer roster', async () => {
+    const lan = new ChangingLan();
+    const [a, b] = (await lan.found('a', 'b')) as [TestHost, TestHost];
+    const c = await lan.admit('c');
+    lan.lagging.set(idOf(c), lan.log.length - 1);
+    lan.change('promote', c);
+    for (const host of [a, b]) await lan.sync(host);
+    const kv = memoryKeyValue();
+    await kv.sub('node').batch([MARK_UNSYNCED]);
+    const restored = await lan.restart(c, kv);
+    await lan.sync(restored);
+    expect(restored.exchange.transfer.status.restored).toBe(true);
+    lan.lagging.clear();
+    await lan.sync(restored);
+    expect(restored.exchange.transfer.isLearner).toBe(false);
+  });
+
   it('a restored host does not fork an address that only it may write', async () => {
     const lan = new ChangingLan();
     const [a, b, c] = (await lan.found('a', 'b', 'c')) as [TestHost, TestHost, TestHost];

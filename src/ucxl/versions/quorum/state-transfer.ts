@@ -154,6 +154,11 @@ export class StateTransfer {
     return isEnabled() && isLearner(roster(), self, syncState.current);
   }
 
+  /** Whether this host is a learner because it was restored. */
+  get isRestoring(): boolean {
+    return this.isEnabled && this.#deps.syncState.current.restored === true;
+  }
+
   get progress(): LearnerProgress {
     const total = this.#totalBytes;
     return { done: Math.min(this.#deps.storedBytes(), total), total };
