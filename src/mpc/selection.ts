@@ -55,6 +55,8 @@ const assignIndices = (parties: readonly AnnouncedParty[]): readonly Party[] =>
  * Members marked `isLastChoice` rank last.
  * @param seed fresh random bytes for each key.
  * @param proposer is always selected if it is eligible and not marked `isLastChoice`.
+ * @param isUnlisted whether the recovery list lacks a host. Such a host ranks below all others,
+ * because a key with it would be refused.
  * @throws INSUFFICIENT_PERSISTENT_PARTIES, or INSUFFICIENT_PARTIES for another role, with details
  * {need, have, byRole, passedOver}.
  */
@@ -64,6 +66,7 @@ export function selectParties(
   pool: PartyPool,
   seed: Uint8Array,
   proposer?: PeerId,
+  isUnlisted: (peer: PeerId) => boolean = () => false,
 ): readonly Party[] {
   const chosen = [...byRole].flatMap(([role, count]) => {
     const eligible = pool.eligible(suite, role);
@@ -78,7 +81,8 @@ export function selectParties(
     const ranked = rankPeers(PARTY_RANKING, seed, ids);
     const lastChoices = new Set(eligible.flatMap((p) => (p.isLastChoice === true ? p.peerId : [])));
     const priorityOf = (peer: PeerId): number =>
-      lastChoices.has(peer) ? 2 : peer === proposer ? 0 : 1;
+      (role === 'persistent' && isUnlisted(peer) ? 3 : 0) +
+      (lastChoices.has(peer) ? 2 : peer === proposer ? 0 : 1);
     const order = [...ranked].sort((a, b) => priorityOf(a) - priorityOf(b));
     const first = new Set(order.slice(0, count));
     return eligible.filter(({ peerId }) => first.has(peerId));

@@ -411,3 +411,10 @@ it('creates no key with a persistent holder that a list lacks', async () => {
   await protect(cluster.nodes);
   await a.party.createKey(request, forever());
 });
+
+it('chooses listed hosts as the holders of a new key', async () => {
+  const { a, b } = await start(4, { suite: 'ed25519' });
+  await protect([a, b]);
+  for (const name of ['one', 'two', 'three', 'four', 'five'])
+    await a.party.createKey({ name, suite: 'ed25519', threshold: 2, parties: 2 }, forever());
+});
