@@ -101,8 +101,6 @@ describe("the owners' list", () => {
 
   it('exposes a name that has changed hands, and an unknown member', () => {
     expect(bind('host-a cellar office', rewritten).conflict).toContain(`to ${dov.peerId}`);
-    expect(bind('host-a cellar office', replaced).warnings.join()).toContain(
-      `omits: ${dov.peerId}`,
-    );
+    expect(bind('host-a cellar office', replaced).unlisted).toContain(dov.peerId);
   });
 });

@@ -30,6 +30,9 @@ it('restores the TLS key of a seal that is in doubt only with --no-strict', asyn
   const snapshot = existsSync(file('lab.snap')) ? 'lab.snap' : 'lab.snap.incomplete';
   const line = `snapshot restore ${snapshot} -i n1.key`;
   expect((await bzzz(line)).stderr).toContain('unlisted recovery key');
+  writeFileSync(file('short.txt'), list.replace(/^n2 .*/m, ''));
+  const short = await bzzz(`${line} --recovery-list short.txt`);
+  expect([short.code, short.stderr]).toEqual([8, expect.stringContaining('your list omits: n2')]);
   const { code, stderr } = await bzzz(`${line} --recovery-list hosts.txt`);
   expect(code).toBe(0);
   expect(stderr).toContain('API tokens may be forged');

@@ -20,6 +20,8 @@ export interface BoundList {
   readonly warnings: readonly string[];
   /** Set if the roster gives a line to another host than the seal does. */
   readonly conflict?: string | undefined;
+  /** The persistent members that the list omits, if any. */
+  readonly unlisted?: string | undefined;
 }
 
 /**
@@ -58,9 +60,8 @@ export function bindOwnList(
     warnings: [
       later.length > 0 &&
         `the snapshot has no host for the lines of ${joinNames(later)}; if they joined later, run \`${ADD_LINES_COMMAND}\` once the daemon has started`,
-      unlisted.length > 0 &&
-        `the snapshot has members that your list omits: ${joinNames(unlisted)}; if you do not know them, the snapshot is forged, and you must not start the daemon; otherwise repeat the restore with your current list`,
     ].filter((text) => text !== false),
+    unlisted: unlisted.length > 0 ? joinNames(unlisted) : undefined,
     conflict:
       moved &&
       `it gives your line for ${nameOf(moved.peerId)} to ${moved.peerId}, but this host had listed that key for ${sealedFor(moved)}`,

@@ -142,6 +142,21 @@ async function prepare(
   return checkRestore({ snapshot, state, hosts }, bound, keys, flags);
 }
 
+/** @throws CONFLICT if the owner's list omits members, unless `--no-strict` is given. */
+function checkMembers(
+  { file }: Snapshot,
+  unlisted: string | undefined,
+  isStrict: boolean,
+): readonly string[] {
+  if (unlisted === undefined) return [];
+  const message = `${file} has members that your list omits: ${unlisted}`;
+  if (!isStrict) return [message];
+  throw new BzzzError('CONFLICT', message, {
+    why: 'if they are not your hosts, the snapshot is forged',
+    hint: 'use a list with their lines. Add --no-strict only if you recognize their peer IDs',
+  });
+}
+
 /**
  * Returns a warning if the roster may be forged. A genuine one looks the same after a recovery that
  * this host missed, so the owner can override the refusal.
@@ -224,7 +239,7 @@ export function checkKeyRules(
  */
 export function checkRestore(
   { snapshot, state, hosts }: Pick<SnapshotRestore, 'snapshot' | 'state' | 'hosts'>,
-  { list, conflict, warnings: listWarnings }: BoundList,
+  { list, conflict, unlisted, warnings: listWarnings }: BoundList,
   keys: readonly RecoveryKey[],
   { recoveryList: listFile, strict = true }: Pick<RestoreFlags, 'recoveryList' | 'strict'>,
 ): SnapshotRestore {
@@ -236,6 +251,7 @@ export function checkRestore(
   const access = planAccess(snapshot, trusted);
   const warnings = [
     ...checkRoster(snapshot, state, conflict, strict),
+    ...checkMembers(snapshot, unlisted, strict),
     ...checkKeyRules({ snapshot, hosts, access }, self, strict),
     ...listWarnings,
   ];
