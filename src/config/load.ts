@@ -78,6 +78,12 @@ const isUnreachable = (dir: string): Promise<boolean> =>
     (thrown: unknown) => ['EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'].includes(systemCode(thrown)),
   );
 
+/** Continuing without the file would reset every setting, including the signing policy. */
+export const configRemoved = (path: string): BzzzError =>
+  new BzzzError('BAD_CONFIG', `configuration file ${path} was removed`, {
+    hint: 'put the file back, or create an empty one to reset all its settings',
+  });
+
 const PATHS: readonly SettingKey[] = ['dataDir', 'configFile', 'controlSocket', 'groupSocket'];
 
 function absolute(key: SettingKey, raw: RawValue, home: string): RawValue {

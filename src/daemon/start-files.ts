@@ -9,6 +9,7 @@
  */
 
 import type { EffectiveConfig } from '../config/config.ts';
+import { configRemoved } from '../config/load.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
 import { readPassphrase } from '../mpc/keys/keyfile.ts';
 import { checkSocketPath } from '../node/control-socket/socket.ts';
@@ -48,9 +49,11 @@ export async function checkStartFiles(
   effective: EffectiveConfig,
   notSetUp?: () => unknown,
 ): Promise<PublicFiles | undefined> {
-  const { dataDir, keyPassphraseFile, policyProgram, controlSocket, groupSocket } =
+  const { dataDir, configFile, keyPassphraseFile, policyProgram, controlSocket, groupSocket } =
     withNewPassphrase(effective).config;
   const found = await loadNodeFiles(dataDir);
+  if ((await exists(dataDirPaths(dataDir).configLoaded)) && !(await exists(configFile)))
+    throw configRemoved(configFile);
   if (found === undefined) notSetUp?.();
   else {
     checkAgainstRoster(effective, { clusterName: found.genesis.name, role: undefined });

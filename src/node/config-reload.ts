@@ -5,11 +5,11 @@
  * @module
  */
 
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { sha256, toHex } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
-import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { errorText, toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import {
@@ -26,12 +26,14 @@ import {
   SETTINGS,
 } from '../config/config.ts';
 import type { LiveSettings } from '../config/live-settings.ts';
+import { configRemoved } from '../config/load.ts';
 import { editConfigFile } from '../config/replace-file.ts';
 import { sharedSettings } from '../config/shared.ts';
 import { HIDDEN } from '../config/values.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
 import type { SettingChangeResponse } from '../schemas/setting-schemas.ts';
+import { dataDirPaths } from '../storage/datadir-paths.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { Resolver } from '../ucxl/resolver.ts';
 import { SYSTEM } from './control-socket/find-socket.ts';
@@ -78,15 +80,15 @@ export interface ReloaderDeps {
 export class ConfigReloader {
   #effective: EffectiveConfig;
   /** Whether the configuration file existed when the settings were last loaded. */
-  #hasFile: boolean;
+  #hasFile = false;
   readonly #deps: ReloaderDeps;
   /** Serializes reloads, because signals can arrive faster than the file is read. */
   readonly #queue = new SerialQueue();
 
   constructor(effective: EffectiveConfig, deps: ReloaderDeps) {
     this.#effective = effective;
-    this.#hasFile = existsSync(effective.config.configFile);
     this.#deps = deps;
+    this.#noteFile();
   }
 
   get effective(): EffectiveConfig {
@@ -140,13 +142,28 @@ export class ConfigReloader {
     });
   }
 
-  /** @throws BAD_CONFIG if the file was removed, which would reset the signing policy too. */
+  /** Also tells later starts that the default file must exist. A named file always must. */
+  #noteFile(): void {
+    const { configFile, dataDir } = this.#effective.config;
+    if (this.#hasFile || !existsSync(configFile)) return;
+    this.#hasFile = true;
+    const { config, configLoaded } = dataDirPaths(dataDir);
+    try {
+      if (configFile === config) writeFileSync(configLoaded, '', { mode: 0o600, flag: 'a' });
+    } catch (thrown) {
+      // A full disk must not prevent the start, and the next one tries again.
+      this.#deps.node.deps.log.debug(
+        { error: errorText(thrown) },
+        `failed to create ${configLoaded}`,
+      );
+    }
+  }
+
+  /** @throws BAD_CONFIG if the file was removed. */
   async #load(fileText?: string): Promise<EffectiveConfig> {
     const path = this.#effective.config.configFile;
     if (!this.#hasFile || existsSync(path)) return this.#deps.load(fileText);
-    throw new BzzzError('BAD_CONFIG', `configuration file ${path} was removed`, {
-      hint: 'put the file back, or create an empty one to reset all its settings',
-    });
+    throw configRemoved(path);
   }
 
   async #reload(): Promise<Changes | undefined> {
@@ -174,7 +191,7 @@ export class ConfigReloader {
     const changes = { applied, needRestart: without(needRestart, ...known) };
     const before = this.#effective;
     this.#effective = withLiveSettings(this.#effective, next);
-    this.#hasFile ||= existsSync(next.config.configFile);
+    this.#noteFile();
     this.#apply(before, this.#effective);
     log.info({ ...changes }, 'reloaded the configuration');
     if (changes.needRestart.length > 0) {

@@ -17,6 +17,8 @@ export interface DataDirPaths {
   /** The default directory of automatic snapshots. */
   readonly snapshots: string;
   readonly config: string;
+  /** An empty marker: a daemon has loaded `config`, which must therefore exist. */
+  readonly configLoaded: string;
   readonly socket: string;
   readonly db: string;
   readonly shareKey: string;
@@ -36,6 +38,7 @@ export const dataDirPaths = (dir: string): DataDirPaths => ({
   setup: join(dir, 'setup.cbor'),
   snapshots: join(dir, 'snapshots'),
   config: join(dir, 'config.yaml'),
+  configLoaded: join(dir, 'config.loaded'),
   socket: join(dir, 'control.sock'),
   db: join(dir, 'db'),
   shareKey: join(dir, 'share.key'),

@@ -74,8 +74,18 @@ describe('config set', () => {
     const change = 'config set sessions.timeout 2m';
     expect((await run(change)).stderr).toContain('was removed');
     expect([await settings.reload(), levels]).toEqual([undefined, ['debug']]);
+    const checkStart = () =>
+      inProcess(['config', 'check', '--data-dir', h.dir], {
+        home: h.dir,
+        env: { BZZZ_CONTROL_SOCKET: `${h.path}2` },
+      });
+    expect(await checkStart()).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('was removed'),
+    });
     writeFileSync(file, '', { mode: 0o600 });
     expect(await settings.reload()).toMatchObject({ applied: ['log.level'] });
+    expect(await checkStart()).toMatchObject({ code: 0 });
   });
 
   it('reads a secret from stdin, and saves it only in a file that others cannot read', async () => {
