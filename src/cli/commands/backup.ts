@@ -184,7 +184,7 @@ async function restore(context: Context, file: string, options: Options): Promis
       force: options.force === true,
     });
     const summary = { ...summaryOf(opened.head, opened.shares), file, dataDir: paths.dir };
-    const outdated = `the rules of the restored keys date from ${summary.createdAt} and may be outdated; check them with \`bzzz key show NAME\` before you use the keys`;
+    const outdated = `the rules of the restored keys date from ${summary.createdAt} and may be outdated; if other holders cannot confirm them, a key stays stopped until you review it and run \`bzzz key start NAME\``;
     const warnings = [
       ...(foreign === undefined ? [] : [`the data that was moved aside belongs to ${foreign}`]),
       ...(opened.shares > 0 ? [outdated] : []),

@@ -211,12 +211,7 @@ export function addKeyPassphrase(key: Command, act: Act): void {
     )
     .option('--generate', 'Generate the passphrase of the system service, and print it once')
     .option('--no-tpm', 'Do not seal the passphrase of the system service to the TPM')
-    .addOption(
-      new Option(
-        '--require-tpm',
-        'Fail if the passphrase cannot be sealed to the TPM (default)',
-      ).conflicts('tpm'),
-    )
+    .addOption(new Option('--require-tpm').conflicts('tpm').hideHelp())
     .option('--file <file>', 'File containing the new passphrase (mode 0600)')
     .option(
       '--none',
