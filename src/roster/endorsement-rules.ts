@@ -46,8 +46,16 @@ export interface Approval {
   readonly expiresAt: number;
   /** The caller that approved, such as `login ada`. Release 0.5 did not store it. */
   readonly by?: string;
-  /** The request to join that was waiting on this host at the time. No other one is approved. */
-  readonly applicant?: { readonly name?: string; readonly role: Role };
+  /** The request to join that this host had received at the time. No other one is approved. */
+  readonly applicant?: JoinTerms;
+  /** The role that the operator named. */
+  readonly role?: Role;
+}
+
+/** The name and role with which a host asks to join. */
+export interface JoinTerms {
+  readonly name?: string;
+  readonly role: Role;
 }
 
 /**
@@ -133,6 +141,7 @@ export function approvalOfJoin(
     (one) =>
       isSameSubject(one.subject, { kind: 'admit', peer }) &&
       isInForce(chain, one, nowMs) &&
+      (one.role ?? token.role) === token.role &&
       (!one.applicant || (one.applicant.name === name && one.applicant.role === token.role)),
   );
   const inviter = chain.membership.members.get(issuer);

@@ -9,6 +9,7 @@
  * @module
  */
 import { z } from 'zod';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { CALLER_PATTERN } from '../base/caller-text.ts';
@@ -37,6 +38,7 @@ import {
   isInForce,
   isRequested,
   isSameSubject,
+  type JoinTerms,
   mayEndorse,
   peerOf,
   predatesRecovery,
@@ -57,7 +59,12 @@ import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts
 import { INVITATION_TOPIC } from './join.ts';
 import { decodeMembershipRequest, type JoinRequest, type RecoveryKeyText } from './join-wire.ts';
 import { checkChange } from './membership.ts';
-import { approvalRequired, type ChangeOrigin, type PendingChange } from './pending-change.ts';
+import {
+  approvalRequired,
+  type ChangeOrigin,
+  type PendingChange,
+  termsText,
+} from './pending-change.ts';
 import type { Evidence, RosterService } from './service.ts';
 import { ROLES, type Role } from './types.ts';
 
@@ -117,6 +124,7 @@ const approvalsCodec = messageCodec<readonly Approval[]>(
       applicant: z
         .object({ name: z.string().exactOptional(), role: z.enum(ROLES) })
         .exactOptional(),
+      role: z.enum(ROLES).exactOptional(),
     }),
   ),
   MAX_APPROVALS * 512,
@@ -134,6 +142,8 @@ const WAITING: readonly ErrorCode[] = ['APPROVAL_REQUIRED', 'NO_LEADER', 'BUSY',
 const PENDING_MS = 45_000;
 /** The most waiting changes that one endorser can cause. An invitation has up to 32 tickets. */
 const MAX_PENDING = 40;
+/** How many hosts' requests to join are remembered. A flood needs over an hour to evict one. */
+const MAX_REMEMBERED = 4_096;
 /** An honest leader has this long to commit its own removal, and is then ignored for a while. */
 const OUST_MS = { after: 2_000, until: 32_000 };
 
@@ -165,12 +175,21 @@ interface Applicant {
   readonly at: number;
 }
 
+/** What a host has asked for since its last admission or denial, with pauses of less than a day. */
+interface JoinHistory {
+  readonly first: JoinTerms;
+  /** A later request that differed from the first. */
+  readonly other?: JoinTerms | undefined;
+  readonly at: number;
+}
+
 export class Endorsements {
   readonly approvedInvitations: InvitationApprovals;
   readonly #deps: EndorsementsDeps;
   readonly #writes = new SerialQueue();
   readonly #task: Task;
   readonly #oustTimer: Timer;
+  readonly #joinHistory = new BoundedMap<PeerId, JoinHistory>(MAX_REMEMBERED);
   #approvals: readonly Approval[] = [];
   #pending: readonly Noted[] = [];
   #applicants: readonly Applicant[] = [];
@@ -205,7 +224,10 @@ export class Endorsements {
       );
     }
     await this.approvedInvitations.load();
-    this.#unsubscribe = roster.onChange(() => this.#task.wake());
+    this.#unsubscribe = roster.onChange(({ members }) => {
+      for (const peer of members.keys()) this.#joinHistory.delete(peer);
+      this.#task.wake();
+    });
     this.#task.start();
   }
 
@@ -235,25 +257,24 @@ export class Endorsements {
    * Records the operator's approval and proposes the change, except for an admission, which the
    * joining host requests. The approval lasts for a day.
    * @param by the caller, whom the other hosts show as the requester.
+   * @param role the only role with which the host may be admitted.
    * @returns the epoch of the change, or undefined for an admission.
-   * @throws APPROVAL_REQUIRED if it waits for another host; the errors of `RosterService.propose`.
+   * @throws APPROVAL_REQUIRED if it waits for another host; CONFLICT if the joining host has changed
+   * its request, or asks for another role; the errors of `RosterService.propose`.
    */
-  async approve(subject: Subject, by?: string): Promise<Epoch | undefined> {
+  async approve(subject: Subject, by?: string, role?: Role): Promise<Epoch | undefined> {
     const { roster, clock } = this.#deps;
     const { membership, genesis, view } = roster.chain;
     const change = changeOf(subject);
     if (subject.kind !== 'harden') requireHardened(view);
     checkChange(membership, genesis.policy, change, undefined);
     this.#requireEndorser(quorumFor(membership, change).endorsers);
-    const waiting = this.applicants().find(({ peerId }) => peerId === peerOf(subject));
+    const applicant =
+      subject.kind === 'admit' ? this.#termsToApprove(subject.peer, role) : undefined;
     const approval = {
       subject,
-      ...(waiting && {
-        applicant: {
-          ...(waiting.name !== undefined && { name: waiting.name }),
-          role: waiting.role,
-        },
-      }),
+      ...(applicant && { applicant }),
+      ...(role && { role }),
       epoch: view.epoch,
       head: view.head,
       expiresAt: clock.wallMs() + APPROVAL_MS,
@@ -269,6 +290,29 @@ export class Endorsements {
     } finally {
       this.#task.wake();
     }
+  }
+
+  /** The operator may have reviewed any request of the host, so all of them must agree. */
+  #termsToApprove(peer: PeerId, role: Role | undefined): JoinTerms | undefined {
+    const { first, other } = this.#historyOf(peer) ?? {};
+    const waiting = this.applicants().find(({ peerId }) => peerId === peer);
+    const terms = first ?? (waiting && termsOf(waiting));
+    if (terms === undefined) return undefined;
+    if (other === undefined && (role ?? terms.role) === terms.role) return terms;
+    const problem = other ? `and as ${termsText(other)}` : `not with role ${role}`;
+    throw new BzzzError(
+      'CONFLICT',
+      `${peer} has asked to join as ${termsText(terms)}, ${problem}`,
+      {
+        why: 'unless you invited it again, the new host or its inviter may be compromised',
+        hint: `to start over, run \`bzzz roster deny ${peer}\`, and check its next request in \`bzzz roster\``,
+      },
+    );
+  }
+
+  #historyOf(peer: PeerId): JoinHistory | undefined {
+    const history = this.#joinHistory.get(peer);
+    return history && this.#deps.clock.now() - history.at < APPROVAL_MS ? history : undefined;
   }
 
   /**
@@ -321,8 +365,12 @@ export class Endorsements {
     return this.#inForce().flatMap(({ subject }) => (subject.kind === 'admit' ? subject.peer : []));
   }
 
+  approvalOf(subject: Subject): Approval | undefined {
+    return this.#inForce().find((one) => isSameSubject(one.subject, subject));
+  }
+
   isApproved(subject: Subject): boolean {
-    return this.#inForce().some((one) => isSameSubject(one.subject, subject));
+    return this.approvalOf(subject) !== undefined;
   }
 
   /**
@@ -332,6 +380,7 @@ export class Endorsements {
   async withdraw(peer: PeerId | undefined): Promise<readonly Subject[]> {
     const withdrawn = this.#inForce().filter(({ subject }) => peerOf(subject) === peer);
     await this.#update((all) => all.filter((one) => !withdrawn.includes(one)));
+    if (peer !== undefined) this.#joinHistory.delete(peer);
     const { self } = this.#deps.roster;
     this.#pending = this.#pending.filter(
       ({ change, endorsedBy }) => peerOf(change) !== peer || !endorsedBy.includes(self),
@@ -583,6 +632,10 @@ export class Endorsements {
         ...this.applicants().filter((one) => one.peerId !== peerId),
         { peerId, name, role, recovery: join?.recovery, at },
       ];
+      const terms = termsOf(change);
+      const history = this.#historyOf(peerId) ?? { first: terms };
+      const isChanged = history.first.name !== name || history.first.role !== role;
+      this.#joinHistory.set(peerId, { ...history, ...(isChanged && { other: terms }), at });
     } else if (dismisses(change)) {
       const old = this.#ousted;
       // Only one voter is ousted at a time. A leader must not occupy that place by repeating another
@@ -604,6 +657,11 @@ export class Endorsements {
     return kind === 'demote' ? 1 : 2;
   }
 }
+
+const termsOf = ({ name, role }: { name?: string | undefined; role: Role }): JoinTerms => ({
+  ...(name !== undefined && { name }),
+  role,
+});
 
 const invitationOf = ({ issuer, token }: JoinRequest): ChangeOrigin => ({
   kind: 'invitation',

@@ -6,6 +6,7 @@
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import { withSudo } from '../base/hints.ts';
+import type { JoinTerms } from './endorsement-rules.ts';
 import type { Change } from './entry.ts';
 
 /** Why a host wants a change. Times are Unix times in ms. */
@@ -41,12 +42,15 @@ const NOUNS = {
   demote: 'demotion',
 } as const;
 
+export const termsText = ({ name, role }: JoinTerms): string => `${name ?? 'a new host'} (${role})`;
+
 /** The command with which an operator approves a change. It has the peer ID, since names can repeat. */
 export function approvalCommand(change: Change): string {
   if (!('peer' in change)) return 'bzzz harden';
   const { kind, peer } = change;
+  const role = kind === 'admit' && change.role !== 'persistent' ? ` --role ${change.role}` : '';
   return {
-    admit: `bzzz roster approve ${peer}`,
+    admit: `bzzz roster approve ${peer}${role}`,
     remove: `bzzz roster remove ${peer}`,
     promote: `bzzz roster promote ${peer}`,
     demote: `bzzz roster demote ${peer}`,
@@ -96,7 +100,7 @@ export function pendingText(
   const { change, endorsedBy, isMisled } = pending;
   const what =
     'peer' in change
-      ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? `${change.name ?? 'a new host'} (${change.role})` : nameOf(change.peer)}`
+      ? `the ${NOUNS[change.kind]} of ${change.kind === 'admit' ? termsText(change) : nameOf(change.peer)}`
       : 'hardening the cluster';
   const by = endorsedBy.length === 0 ? '' : `, which ${endorsedBy.map(nameOf).join(', ')} wants,`;
   if (pending.predatesRecovery) {

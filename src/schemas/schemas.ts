@@ -395,13 +395,24 @@ export const loss = dataLoss.optional().meta({ description: 'Absent if no data i
 export const removeMemberRequest = memberRequest.extend({ force });
 export const left = z.strictObject({ epoch: count, loss });
 export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()), loss });
-export const rosterApprovalRequest = z.strictObject({ change: approvable, peer: reference, force });
+export const rosterApprovalRequest = z.strictObject({
+  change: approvable,
+  peer: reference,
+  force,
+  role: role
+    .exactOptional()
+    .meta({ description: 'For `admit`: the only role that the host may have' }),
+});
 export const rosterApproval = z.strictObject({
   state: z.enum(['done', 'waiting']),
   epoch: count.optional().meta({ description: 'The epoch of the change, once it is done' }),
   pending: pendingChange
     .optional()
     .meta({ description: 'Absent while the new host has not asked to join' }),
+  applicant: z
+    .strictObject({ name: z.string().optional(), role })
+    .optional()
+    .meta({ description: 'The request to join to which a waiting approval is bound' }),
   loss,
 });
 export type RosterApprovalResponse = ViewOf<typeof rosterApproval>;

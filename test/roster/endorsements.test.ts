@@ -309,6 +309,41 @@ describe('a host', () => {
     expect(c.roster.view.members.get(eve.peerId)).toMatchObject(seen);
   });
 
+  it('refuses to approve a host that has changed its request, until that is denied', async () => {
+    const { b, c, joinOf } = await setUp();
+    const approve = () => b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    for (const role of ['observer', 'persistent', 'persistent'] as const) {
+      await waits(c.roster.propose(...joinOf(cyd, eve, {}, { role })));
+      await delivered();
+    }
+    await expect(approve()).rejects.toThrow('as shed (observer), and as shed (persistent)');
+    await b.endorsements.withdraw(eve.peerId);
+    await approve();
+    await c.roster.propose(...joinOf(cyd, eve));
+  });
+
+  it('binds an approval to the request of a host that has gone silent', async () => {
+    const { b, c, clock, joinOf } = await setUp();
+    await waits(c.roster.propose(...joinOf(cyd, eve, {}, { role: 'observer' })));
+    await delivered();
+    clock.advance(60_000);
+    await b.endorsements.approve({ kind: 'admit', peer: eve.peerId });
+    await waits(c.roster.propose(...joinOf(cyd, eve)));
+  });
+
+  it('admits a host only with the role that the operator named', async () => {
+    const { b, c, open, joinOf } = await setUp();
+    const approve = () =>
+      b.endorsements.approve({ kind: 'admit', peer: eve.peerId }, 'owner', 'observer');
+    await approve();
+    await waits(c.roster.propose(...joinOf(cyd, eve)));
+    await delivered();
+    await expect(approve()).rejects.toThrow('as shed (persistent), not with role observer');
+    await open(ben, b.store);
+    await waits(c.roster.propose(...joinOf(cyd, eve)));
+    await c.roster.propose(...joinOf(cyd, eve, {}, { role: 'observer' }));
+  });
+
   const checkpointOf = ({ view: { epoch, head } }: Chain) => ({ checkpoint: { epoch, head } });
 
   it.each<[string, Partial<Anchors>]>([

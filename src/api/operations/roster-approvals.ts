@@ -18,6 +18,7 @@ import { requireHardened } from '../../roster/endorsement.ts';
 import { peerOf, type Subject } from '../../roster/endorsement-rules.ts';
 import { rosterField } from '../../roster/fields.ts';
 import { resolveCurrentOrFormer } from '../../roster/reference.ts';
+import type { Role } from '../../roster/types.ts';
 import * as s from '../../schemas/schemas.ts';
 import { approvedInvitationOf, pendingChangesOf } from '../../status/member-views.ts';
 import type { Viewer } from '../../status/overview/member-changes.ts';
@@ -65,9 +66,10 @@ export async function tryApprove(
   { endorsements }: Node,
   subject: Subject,
   caller: string,
+  role?: Role,
 ): Promise<boolean> {
   try {
-    return (await endorsements.approve(subject, caller)) !== undefined;
+    return (await endorsements.approve(subject, caller, role)) !== undefined;
   } catch (thrown) {
     if (toBzzzError(thrown).code === 'APPROVAL_REQUIRED') return false;
     throw thrown;
@@ -89,7 +91,8 @@ function stateOf(node: Node, subject: Subject): s.RosterApprovalResponse {
   const pending = pendingChangesOf(node).find(
     ({ change, host }) => change === subject.kind && host?.peerId === peerOf(subject),
   );
-  return { state: 'waiting', ...(pending && { pending }) };
+  const { applicant } = node.endorsements.approvalOf(subject) ?? {};
+  return { state: 'waiting', ...(pending && { pending }), ...(applicant && { applicant }) };
 }
 
 export const resolveAny = ({ network: { names } }: Node, reference: string): PeerId =>
@@ -114,13 +117,15 @@ const approveChange = operation({
   body: s.rosterApprovalRequest,
   response: s.rosterApproval,
   run: async ({ node }, { body, grant, caller, signal, onProgress }) => {
-    const { change: kind, peer, force } = body;
+    const { change: kind, peer, force, role } = body;
     checkApprover(node, grant);
+    if (role !== undefined && kind !== 'admit')
+      throw new BzzzError('BAD_REQUEST', '"role" applies only to the change "admit"');
     requireHardened(node.roster.view);
     const subject = { kind, peer: kind === 'admit' ? newPeerId(peer) : resolveAny(node, peer) };
     const isDone = (): boolean => stateOf(node, subject).state === 'done';
     const approve = async (): Promise<void> => {
-      if (!isDone()) await tryApprove(node, subject, caller);
+      if (!isDone()) await tryApprove(node, subject, caller, role);
     };
     if (kind !== 'remove') await approve();
     else await node.departures.depart(subject.peer, { force, signal, onProgress }, approve);

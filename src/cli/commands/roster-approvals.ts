@@ -32,7 +32,9 @@ export async function changeAsAdministrator(
   peer: string,
   force?: boolean,
 ): Promise<{ readonly epoch: number; readonly loss?: DataLoss }> {
-  const { epoch, loss } = await (await hostRequests()).approveOnAll(context, change, peer, force);
+  const { epoch, loss } = await (await hostRequests()).approveOnAll(context, change, peer, {
+    force,
+  });
   if (epoch !== undefined) return { epoch, ...(loss && { loss }) };
   throw new BzzzError('APPROVAL_REQUIRED', 'two hosts have not confirmed the change yet', {
     why: 'the hosts that responded keep your approval for a day',
@@ -40,17 +42,23 @@ export async function changeAsAdministrator(
   });
 }
 
-export async function approve(context: Context, peer: string): Promise<void> {
+export async function approve(context: Context, peer: string, role?: string): Promise<void> {
+  const limits = role === undefined ? {} : { role };
   const client = await context.client({ waitForStart: true });
   const result = client.login
-    ? await (await hostRequests()).approveOnAll(context, 'admit', peer)
-    : await client.invoke('POST /v1/roster/approve', { json: { change: 'admit', peer } });
-  const { epoch, pending } = result;
+    ? await (await hostRequests()).approveOnAll(context, 'admit', peer, limits)
+    : await client.invoke('POST /v1/roster/approve', {
+        json: { change: 'admit', peer, ...limits },
+      });
+  const { epoch, pending, applicant } = result;
   // The name reveals a mistake, such as the peer ID of a host that was a member already.
   const host = idWithName(await membersToShow(context, client), peer);
   context.result(result, () =>
     fields([
       ['approved', host],
+      ...(applicant
+        ? [['only as', `${applicant.name ?? 'a new host'} (${applicant.role})`] as const]
+        : []),
       ...(epoch === undefined ? [] : [['admitted at epoch', epoch] as const]),
     ]),
   );
@@ -66,7 +74,7 @@ export async function approve(context: Context, peer: string): Promise<void> {
     );
     if (!client.login)
       context.inform('      for a first login, run `bzzz access link` here and on the new host');
-  } else if (pending)
+  } else if (pending || applicant)
     context.warn([
       `the host has not been admitted yet; the inviting host cannot be the second to approve it, so check \`bzzz roster\` on another host; if the join has failed, run \`bzzz roster deny ${visible(peer)}\` before you invite it again`,
     ]);

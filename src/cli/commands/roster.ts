@@ -145,12 +145,15 @@ export function addRoster(program: Command, act: Act): void {
     .description('Approve a host that wants to join')
     .examples('bzzz roster approve 12D3KooWQYhTNQdmr3ArTeUHRYzFg94BKyTkoWBDWez9kSCVe2Xo')
     .argument('<peer-id>', 'Full peer ID, as printed by `bzzz join` on the new host')
+    .option('--role <role>', 'Role that the host must have (default: the one that it asks for)')
     .addHelpText(
       'after',
       '\nTo approve a removal, a promotion or a demotion, run that command on a second host.\n' +
         'To approve hosts that join unattended, use `bzzz invite approve`.',
     )
-    .action(act((context, _options, [peer = '']) => approve(context, peer)));
+    .action(
+      act<{ role?: string }>((context, { role }, [peer = '']) => approve(context, peer, role)),
+    );
   members
     .command('deny')
     .description("Withdraw this host's approval of a change that is still waiting")
