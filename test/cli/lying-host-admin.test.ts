@@ -115,8 +115,10 @@ describe.each(Object.entries(LIES))('a host that %s', (name, lie) => {
     const { code, stdout, stderr } = await world.bzzz(
       name === 'hangs' ? `${line} --timeout 2s` : line,
     );
+    // The host that gave no valid response may be the issuer.
+    const isInDoubt = line.startsWith('invite revoke') && !name.startsWith('swaps');
     expect([code, stdout + stderr]).toEqual([
-      0,
+      isInDoubt ? 5 : 0,
       expect.stringMatching(new RegExp(world.withIds(output), 's')),
     ]);
     // A mock that rejects the login would never get to lie.

@@ -1,8 +1,10 @@
 /** What the commands tell the owners about a recovery list before they use it. */
+import { Readable } from 'node:stream';
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { checkPresentedLine, ownListWarnings } from '../../src/cli/commands/replace-list.ts';
 import { listChangesText } from '../../src/cli/commands/texts/recovery-changes.ts';
+import { readRecoveryListFile } from '../../src/cli/terminal/recovery-list-file.ts';
 import { commentedKeyLines } from '../../src/mpc/protection/recovery-list.ts';
 
 const line = (host: string, key = host) => ({
@@ -42,6 +44,14 @@ it('finds a line that was appended to a comment', () => {
   const text = `# HOST age1... bzzzpass1...\r\n# notesshed age1 ${passKey}\n`;
   expect(commentedKeyLines(text, [attic])).toEqual([2]);
   expect(commentedKeyLines(text, [{ ...shed, passKey }])).toEqual([]);
+});
+
+it('refuses a file with such a line', async () => {
+  const input = `# notesshed age1 bzzzpass1${'q'.repeat(58)}\n`;
+  const context = { io: { stdin: Readable.from([Buffer.from(input)]) }, warnAlways: () => {} };
+  await expect(readRecoveryListFile('-', context as never)).rejects.toThrow(
+    "line 1: a host's line is inside a comment",
+  );
 });
 
 it('accepts only its own line from a new host', () => {

@@ -89,9 +89,9 @@ describe('a host that is created with a passphrase', () => {
     await succeed(['config', 'check']);
   });
 
-  it('only warns if the passphrase file does not exist yet', async () => {
-    expect((await succeed(INIT, 'missing')).stderr).toContain('identity key is not encrypted');
-    expect([await plainHostKeys(paths), await format()]).toEqual([['identity.key'], 2]);
+  it('gets no identity if the passphrase file does not exist', async () => {
+    expect((await cli(INIT, 'missing')).stderr).toMatch(/^error: passphrase file \S+ not found/);
+    await expect(readFile(paths.identityKey)).rejects.toThrow('ENOENT');
   });
 
   it('rejects a truncated or swapped key file', async () => {

@@ -120,7 +120,7 @@ export async function approveOnAll(
   context: Context,
   change: Exclude<s.PendingChangeView['change'], 'harden'>,
   peer: string,
-  force?: boolean,
+  { force, role }: { readonly force?: boolean | undefined; readonly role?: string } = {},
 ): Promise<s.RosterApprovalResponse> {
   const hosts = await allHosts(context);
   const approve: Approve = async (host, call) =>
@@ -128,7 +128,7 @@ export async function approveOnAll(
       s.rosterApproval,
       await host.invoke('POST /v1/roster/approve', {
         ...call,
-        json: { change, peer, ...(force && { force }) },
+        json: { change, peer, ...(force && { force }), ...(role !== undefined && { role }) },
       }),
     );
   const responses = await (change === 'remove' && !force
@@ -151,7 +151,8 @@ export async function approveOnAll(
   }
   // Return no host's response as it is, because a waiting one could have an epoch too.
   const pending = results.find((one) => one.pending)?.pending;
-  return { state: 'waiting', ...(pending && { pending }) };
+  const applicant = results.find((one) => one.applicant)?.applicant;
+  return { state: 'waiting', ...(pending && { pending }), ...(applicant && { applicant }) };
 }
 
 /** The inviter cannot approve its own invitation. Any other host's approval suffices. */
@@ -210,6 +211,8 @@ export async function revokeOnAll(
   readonly revoked: string;
   readonly isApprovalOnly?: true;
   readonly usedBy?: readonly string[];
+  /** Set if a host that was skipped may be the issuer. */
+  readonly isComplete?: false;
 }> {
   const { responses, failures } = await askEach(await allHosts(context), async (host) =>
     validated(s.revoked, await host.invoke('DELETE /v1/invitations/:id', { params: { id } })),
@@ -229,6 +232,7 @@ export async function revokeOnAll(
     revoked: id,
     ...(isApprovalOnly && { isApprovalOnly }),
     ...(usedBy.length > 0 && { usedBy }),
+    ...(faults.length > 0 && { isComplete: false }),
   };
 }
 

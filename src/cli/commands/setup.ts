@@ -6,7 +6,7 @@
 
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, ERRORS, toBzzzError } from '../../base/errors.ts';
 import { withSudo } from '../../base/hints.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
@@ -27,7 +27,7 @@ import { printNextStep } from '../terminal/next-step.ts';
 import { type ExistingFile, requireSafeOverwrite, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
-import { fields, table, visible } from '../terminal/text.ts';
+import { fields, table } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
 import { type DepartureFlags, FORCE, warnOfLoss, withHandover } from './departure.ts';
 import { leavePrompt } from './prompts.ts';
@@ -91,23 +91,15 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
 }
 
 /**
- * Returns the passphrase file that will encrypt a new identity. An unreadable file is only a
- * warning, because it may exist only for the daemon, as a systemd credential does.
+ * Returns the passphrase file that will encrypt a new identity.
+ * @throws if it is unreadable, before anything is written.
  */
 async function usablePassphrase(context: Context): Promise<string | undefined> {
   const { keyPassphraseFile: file, dataDir } = (await context.settings()).config;
   if (file === undefined || (await hasIdentity(dataDir))) return undefined;
   const { readPassphrase } = await import('../../mpc/keys/keyfile.ts');
-  try {
-    for (const encoding of await readPassphrase(file)) encoding.fill(0);
-    return file;
-  } catch (thrown) {
-    if (!(thrown instanceof BzzzError)) throw thrown;
-    context.io.err.write(
-      `warning: ${visible(thrown.message)}, so the identity key is not encrypted; run \`bzzz key passphrase --identity\` later\n`,
-    );
-    return undefined;
-  }
+  for (const encoding of await readPassphrase(file)) encoding.fill(0);
+  return file;
 }
 
 /** The maximum length of an invitation string. */
@@ -530,9 +522,13 @@ Both hosts must be online for each join.`,
           fields([[d.isApprovalOnly ? 'approval withdrawn' : 'revoked', d.revoked]]),
         );
         (await import('./unused-approvals.ts')).remindOfApprovals(context);
-        if (done.usedBy === undefined || context.json) return;
-        const hosts = done.usedBy.map(await namesOrIds(context, client)).join(', ');
-        context.warn([`revoking does not remove the hosts that already joined with it: ${hosts}`]);
+        if (done.usedBy !== undefined && !context.json) {
+          const hosts = done.usedBy.map(await namesOrIds(context, client)).join(', ');
+          context.warn([
+            `revoking does not remove the hosts that already joined with it: ${hosts}`,
+          ]);
+        }
+        return 'isComplete' in done ? ERRORS.NO_QUORUM.exit : 0;
       }),
     );
 

@@ -32,12 +32,13 @@ export async function readRecoveryListFile(
   const source = path === '-' ? 'standard input' : path;
   const text = fileText(bytes);
   const lines = parseRecoveryList(text, source);
-  context.warnAlways(
-    commentedKeyLines(text, lines).map(
-      (line) =>
-        `${source}, line ${line}: a host's line is inside a comment, and is ignored; move it to a line of its own, or delete it`,
-    ),
-  );
+  const [commented] = commentedKeyLines(text, lines);
+  if (commented !== undefined) {
+    const message = `${source}, line ${commented}: a host's line is inside a comment`;
+    throw new BzzzError('BAD_REQUEST', message, {
+      hint: 'move it to a line of its own, or delete it',
+    });
+  }
   if (lines.length === 0) throw new BzzzError('BAD_USAGE', `${source} lists no hosts`, { hint });
   return lines;
 }

@@ -172,7 +172,12 @@ export interface ClusterRoutes {
   };
   'DELETE /v1/roster/rollback': { result: { epoch: number } };
   'POST /v1/roster/approve': {
-    body: { change: 'admit' | 'remove' | 'promote' | 'demote'; peer: string; force?: boolean };
+    body: {
+      change: 'admit' | 'remove' | 'promote' | 'demote';
+      peer: string;
+      force?: boolean;
+      role?: Role;
+    };
     result: {
       state: 'done' | 'waiting';
       epoch?: number;
@@ -185,6 +190,7 @@ export interface ClusterRoutes {
         remedy: string;
         command?: string;
       };
+      applicant?: { name?: string; role: Role };
       loss?: {
         count: number;
         files: { address: string; version: number }[];
@@ -216,6 +222,7 @@ export interface ClusterRoutes {
         remedy: string;
         command?: string;
       };
+      applicant?: { name?: string; role: Role };
       loss?: {
         count: number;
         files: { address: string; version: number }[];
