@@ -199,18 +199,18 @@ describe('a provider that left the peer store', () => {
     const { providers } = bare[2]!.dht as unknown as BareProviders;
     await expect.poll(async () => (await providers.getProviders(cid)).length, SLOW).toBe(2);
     expect((await bareFind(bare[2]!, cid))?.length).toBe(2);
-    // Peer stores forget peers that they have not seen for six hours.
-    await bare[2]!.libp2p.peerStore.delete(bare[0]!.libp2p.peerId);
     const { network } = internals(bare[1]!.dht);
     const request = { type: 'GET_PROVIDERS', key: cid.multihash.bytes };
     const path = { index: -1, queued: 0, running: 0, total: 0 };
-    const options = { signal: AbortSignal.timeout(5_000), path };
-    const events: string[] = [];
-    for await (const { name } of network.sendRequest(bare[2]!.libp2p.peerId, request, options)) {
-      events.push(name);
-    }
-    expect(events).toContain('QUERY_ERROR');
-    expect(events).not.toContain('PEER_RESPONSE');
+    const lastEvent = async (): Promise<string | undefined> => {
+      // Peer stores forget peers that they have not seen for six hours.
+      await bare[2]!.libp2p.peerStore.delete(bare[0]!.libp2p.peerId);
+      const options = { signal: AbortSignal.timeout(5_000), path };
+      const events = await collect(network.sendRequest(bare[2]!.libp2p.peerId, request, options));
+      return events.at(-1)?.name;
+    };
+    // The peer is still connected, so background traffic can restore its entry.
+    await expect.poll(lastEvent, SLOW).toBe('QUERY_ERROR');
   });
 
   it('ours: the other providers are still returned', async () => {
