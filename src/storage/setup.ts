@@ -112,8 +112,9 @@ export async function joinNode(
   };
   const { peerId } = await createNode(paths, writeCluster, passphraseFile);
   // Write the cluster's name last. If it were left behind by a failed creation, it would block
-  // joining another cluster.
-  await nameCluster(paths.config, genesis.name);
+  // joining another cluster. A file that a daemon has used is never recreated, because its other
+  // settings would be lost unnoticed.
+  if (!(await exists(paths.configLoaded))) await nameCluster(paths.config, genesis.name);
   return {
     peerId,
     cluster: genesis.name,

@@ -120,6 +120,14 @@ describe('init and join', () => {
     expect((await files()).invitation).toBeUndefined();
   });
 
+  it('do not recreate a configuration file that a daemon has used', async () => {
+    const text = await invitationTo('home');
+    await joinNode(dir, text);
+    await rename(inDir('config.yaml'), inDir('config.loaded'));
+    await joinNode(dir, text);
+    expect(await readdir(dir)).not.toContain('config.yaml');
+  });
+
   it('leave exactly one complete node when run concurrently', async () => {
     const text = await invitationTo('home');
     const both = [
