@@ -219,6 +219,18 @@ describe('`leader transfer`', () => {
   });
 });
 
+it('shows the role that an approval binds only if all hosts have the same request', async () => {
+  const { a, b, c, override, bzzz } = await setUp();
+  const waiting = { state: 'waiting', applicant: { name: 'shed', role: 'observer' } };
+  for (const host of [a, b, c]) override(host, { '/v1/roster/approve': waiting });
+  expect((await bzzz('roster approve ID-B')).stdout).toContain('shed (observer)');
+  for (const host of [b, c]) override(host, { '/v1/roster/approve': { state: 'waiting' } });
+  expect(await bzzz('roster approve ID-B')).toMatchObject({
+    code: 0,
+    stdout: expect.not.stringContaining('observer'),
+  });
+});
+
 describe('an unused approval', () => {
   it('is reported if any host has one for another valid peer ID', async () => {
     const { a, b, c, roster, override, bzzz } = await setUp();

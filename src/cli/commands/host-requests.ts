@@ -151,7 +151,9 @@ export async function approveOnAll(
   }
   // Return no host's response as it is, because a waiting one could have an epoch too.
   const pending = results.find((one) => one.pending)?.pending;
-  const applicant = results.find((one) => one.applicant)?.applicant;
+  // An inviter can withhold the request from a host, whose approval then binds nothing.
+  const claims = new Set(results.map(({ applicant }) => `${applicant?.role} ${applicant?.name}`));
+  const applicant = claims.size === 1 ? results[0]?.applicant : undefined;
   return { state: 'waiting', ...(pending && { pending }), ...(applicant && { applicant }) };
 }
 
