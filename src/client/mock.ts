@@ -191,7 +191,7 @@ export class MockHost implements Host {
       case 'DELETE /v1/records':
         return this.#write(address, query, undefined);
       case 'POST /v1/records/purge':
-        return this.#purge(JSON.parse(new TextDecoder().decode(body)).address);
+        return this.#purge(JSON.parse(new TextDecoder().decode(body)));
       case 'GET /v1/records/get':
       case 'GET /v1/records/resolve': {
         const { bytes, ...found } = await this.#find(address);
@@ -313,13 +313,15 @@ export class MockHost implements Host {
     return { ...document, address: chosen, pin: version.pin, holders: [PEER] };
   }
 
-  async #purge(given: string): Promise<Purged> {
+  async #purge(request: { address: string; ifVersion?: number }): Promise<Purged> {
+    const { address: given, ifVersion } = request;
     const address = await canonicalOf(given);
     const own = this.#versions.filter((one) => one.address === address);
     if (address === undefined || own.length === 0) throw notFound(given);
     const purged = own.filter(({ pin }) => pin !== null);
     const isNew = purged.some(({ isPurged }) => isPurged !== true);
-    if (isNew) await this.#write(address, new URLSearchParams(), undefined);
+    const condition = new URLSearchParams(ifVersion === undefined ? '' : `ifVersion=${ifVersion}`);
+    if (isNew) await this.#write(address, condition, undefined);
     for (const one of purged) one.isPurged = true;
     const pins = new Set(purged.flatMap(({ pin }) => pin ?? []));
     const kept = [...pins].flatMap((pin) => {
