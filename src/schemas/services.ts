@@ -153,7 +153,10 @@ export interface AddressServices {
    * Erases the content of all versions of an address on every host.
    * @throws NOT_FOUND; REFUSED_BY_POLICY for another host's address.
    */
-  purge(address: string, options?: Pick<WriteRequest, 'require' | 'ifVersion'>): Promise<PurgeResponse>;
+  purge(
+    address: string,
+    options?: Pick<WriteRequest, 'require' | 'ifVersion'>,
+  ): Promise<PurgeResponse>;
   /**
    * Returns the latest versions of an address, oldest first.
    * @throws NOT_FOUND.

@@ -114,9 +114,7 @@ function logOf({ timeoutMs }: Context, client: ControlClient, host: string): Hos
 }
 
 /** @throws the first host's error if none responds. */
-async function openLogs(
-  context: Context,
-): Promise<{
+async function openLogs(context: Context): Promise<{
   logs: HostLog[];
   members: readonly Named[];
   missing: Missing[];

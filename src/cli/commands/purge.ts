@@ -149,10 +149,11 @@ const hostsIn = (files: readonly PurgeResponse[], group: 'erased' | 'pending' | 
 
 /** Without `--if-version`, the check would erase versions that were written in the meantime. */
 function pendingNote(files: readonly PurgeResponse[]): string {
-  const last = files.findLast(({ pending }) => pending.length > 0);
+  const [last, ...others] = files.filter(({ pending }) => pending.length > 0).reverse();
   if (last === undefined) return '';
+  const which = others.length === 0 ? '' : ' the last file';
   const check = `bzzz rm --purge ${shellQuote(displayName(last.address))} --if-version ${last.version}`;
-  return ` (offline or still erasing; check with \`${check}\`, and run \`bzzz doctor\` on a host that stays pending)`;
+  return ` (offline or still erasing; check${which} with \`${check}\`, and run \`bzzz doctor\` on a host that stays pending)`;
 }
 
 function resultText(

@@ -16,7 +16,7 @@ import { OFF_CLUSTER_HELP, PIPING_HELP, SEVERAL_KEYS_HELP } from './texts/recove
 /** The hidden `--strict` states the default. */
 const NO_STRICT = [
   '--no-strict',
-  'Accept a roster, key rules or TLS key that one host could have forged',
+  'Accept members, key rules or a TLS key that one host could have forged',
 ] as const;
 
 export function addSnapshot(program: Command, act: Act): void {

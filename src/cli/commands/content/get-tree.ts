@@ -108,7 +108,10 @@ export async function getTree(
     incomplete:
       skipped.length === 0
         ? undefined
-        : new BzzzError('CONFLICT', 'some stored files have no valid file name', { hint: RENAME }),
+        : new BzzzError('CONFLICT', 'some stored files have no valid file name', {
+            hint:
+              time === undefined ? RENAME : 'copy each with `bzzz get PATH --at TIME --out FILE`',
+          }),
     warnings: listingWarnings(listing),
     continuesAfter: [...UNREADABLE, 'CONFLICT', 'DISK_FAILED'],
     async work(item) {
