@@ -138,7 +138,8 @@ export async function run(
         code = given;
       },
       (context, command) => {
-        started = { context, path: pathOf(command) };
+        const hasStale = command.options.some(({ long }) => long === '--stale');
+        started = { context, path: pathOf(command), hasStale };
       },
     ),
     io,
@@ -173,6 +174,7 @@ export async function run(
 interface Started {
   readonly context: Context;
   readonly path: string;
+  readonly hasStale: boolean;
 }
 
 async function forCaller(
@@ -183,7 +185,7 @@ async function forCaller(
   if (started === undefined) return error;
   try {
     const { withCallerHints } = await import('./terminal/caller-hints.ts');
-    return await withCallerHints(error, started.context, started.path, argv);
+    return await withCallerHints(error, started.context, started.path, argv, started.hasStale);
   } catch {
     // The settings may be invalid, or an upgrade may have deleted the module. Neither may hide the error.
     return error;

@@ -5,6 +5,7 @@
  */
 
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { ENDPOINT_OPTION } from '../base/hints.ts';
 import { SingleFlight } from '../base/single-flight.ts';
 import { identityOf, type Key } from './confirmed-key.ts';
 import type { HostClient, LoginState } from './host-client.ts';
@@ -149,7 +150,7 @@ async function readView(
   if (responses.length > 1) {
     throw new BzzzError('CONFLICT', `the hosts report different keys for ${name}`, {
       why: 'one of them is outdated or compromised, and no other host confirms either',
-      hint: 'start the other hosts, or name one that you trust with --endpoint NAME',
+      hint: `start the other hosts, or name one that you trust with ${ENDPOINT_OPTION}`,
     });
   }
   if (!isConfirmed) client.warn(`no second host of your link confirms key ${name}`);

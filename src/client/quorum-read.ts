@@ -3,8 +3,10 @@
  * host is arbitrary and may lie, so two witnesses (known-hosts.ts) must agree.
  * @module
  */
+
 import { canonicalJson } from '../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { ENDPOINT_OPTION } from '../base/hints.ts';
 import type { HostClient } from './host-client.ts';
 import { hostClock } from './host-clock.ts';
 import { type LoginHosts, MIN_WITNESSES } from './known-hosts.ts';
@@ -27,7 +29,7 @@ export const mayTrustOne = (login: LoginHosts | undefined): boolean =>
 export const tooFewWitnesses = (login: LoginHosts | undefined): BzzzError =>
   new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
     why: `two of ${login?.linkedHosts.map(({ name }) => name).join(', ')} must give the same response, because one could be compromised`,
-    hint: 'start the other hosts, name one that you trust with --endpoint NAME, or log in with a new link',
+    hint: `start the other hosts, name one that you trust with ${ENDPOINT_OPTION}, or log in with a new link`,
   });
 
 /** Asks all hosts at once, and cancels the other requests when two agree. @throws INTERRUPTED. */
@@ -84,7 +86,7 @@ export async function quorumRead<Client extends Witnessed<Client>, T>(
   if (only && other) {
     throw new BzzzError('CONFLICT', `${only.name} and ${other.name} gave different responses`, {
       why: 'one of them is outdated or compromised, and no other host confirms either',
-      hint: 'start the other hosts, or name one that you trust with --endpoint NAME',
+      hint: `start the other hosts, or name one that you trust with ${ENDPOINT_OPTION}`,
     });
   }
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);

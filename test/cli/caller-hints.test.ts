@@ -1,13 +1,15 @@
 /** How a command chooses between the saved login and a daemon, and the hints for each kind of caller. */
 
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { userLacks } from '../../src/auth/scope.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { LOG_IN_AGAIN, LOGIN_COMMAND } from '../../src/base/hints.ts';
+import { LOG_IN_AGAIN, LOGIN_COMMAND, OR_READ_STALE } from '../../src/base/hints.ts';
 import { withCallerHints } from '../../src/cli/terminal/caller-hints.ts';
 import { Context, type SharedOptions } from '../../src/cli/terminal/context.ts';
+import { defaultSize } from '../../src/client/checks/key-defaults.ts';
+import { connect } from '../../src/client/node/connect.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
 import { user } from '../access/support.ts';
 import { Harness } from '../api/harness.ts';
@@ -21,7 +23,7 @@ async function setUp() {
   const bzzz = (line: string, env: NodeJS.ProcessEnv = {}) =>
     inProcess(line.replaceAll('~', home).split(' '), { home, env });
   const logIn = (clusterId: string = link.clusterId): void => {
-    const credential = { type: 'ssh', fingerprint: 'SHA256:none' };
+    const credential = { type: 'ssh', fingerprint: 'SHA256:none', file: join(home, 'ada') };
     const profile = { id: 'a'.repeat(32), link: { ...link, clusterId }, credential };
     mkdirSync(join(home, '.local/state/bzzz'), { recursive: true });
     writeFileSync(join(home, '.local/state/bzzz/login.json'), JSON.stringify(profile), {
@@ -186,4 +188,80 @@ it.each([
 ])('a user with %j is told who can add a permission', (fields, hint) => {
   const login = { user: user('ada', fields), keys: [], paths: [] };
   expect(userLacks(login, 'this', 'sign:ca').hint).toMatch(hint);
+});
+
+it.each(['get b.md --out ~/ada', 'decrypt k --file ~/secret --out ~/ada'])(
+  "`%s` does not overwrite the login's SSH key",
+  async (line) => {
+    const { bzzz, home } = await setUp();
+    writeFileSync(join(home, 'ada'), 'private key');
+    expect((await bzzz(line)).stderr).toContain('which the command reads');
+    expect(readFileSync(join(home, 'ada'), 'utf8')).toBe('private key');
+  },
+);
+
+it('a read without a quorum is advised an option that the caller has', async () => {
+  const { bzzz, hosts, link, home } = await setUp();
+  for (const host of hosts) {
+    host.serve = () => {
+      throw new BzzzError('NO_QUORUM', 'too few', { hint: `try again${OR_READ_STALE}` });
+    };
+  }
+  mkdirSync(join(home, 'dir'));
+  writeFileSync(join(home, 'dir/a'), 'a');
+  const env = { BZZZ_TOKEN: loginText(link) };
+  const dir = 'ucxl://shared:files@lab:files/dir';
+  expect((await bzzz(`get ${dir}/a`, env)).stderr).toMatch(/use --stale$/m);
+  for (const line of [
+    `put ${dir} --file ~/dir`,
+    `rm -r ${dir}`,
+    `put ${dir}/a --copy ${dir}/a --at 1`,
+  ])
+    expect((await bzzz(line, env)).stderr, line).toMatch(/use --ack local$/m);
+  vi.stubEnv('XDG_STATE_HOME', home);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const library = connect({ tokens: [env.BZZZ_TOKEN] });
+  onTestFinished(() => library.close());
+  await expect(library.get(`${dir}/a`)).rejects.toMatchObject({
+    hint: expect.stringMatching(/use `stale: true`$/),
+  });
+});
+
+it('a forced removal suggests --force for the second host', async () => {
+  const context = (await setUp()).contextOf({});
+  const error = new BzzzError('APPROVAL_REQUIRED', 'waiting', {
+    hint: 'run `sudo bzzz roster remove 12D3KooWd` on b',
+  });
+  const hint = async (...flags: string[]) =>
+    (await withCallerHints(error, context, 'roster remove', ['d', ...flags])).hint;
+  expect(await hint('--force')).toBe('run `sudo bzzz roster remove 12D3KooWd --force` on b');
+  expect(await hint()).toBe(error.hint);
+});
+
+it.each(['--message', '--hex'])('`sign` refuses an empty %s', async (option) => {
+  const { code, stderr } = await (await setUp()).bzzz(`sign k ${option} `);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(`${option} is empty`)]);
+});
+
+it('`user add` in a cluster without users advises `access init`', async () => {
+  const h = await Harness.start();
+  onTestFinished(() => h.stop());
+  const { stderr } = await inProcess(['user', 'add', 'bob', '--out', join(h.dir, 'bob')], {
+    home: h.dir,
+    env: { BZZZ_CONTROL_SOCKET: h.path },
+  });
+  expect(stderr).toMatch(/no users yet.*bzzz access init/s);
+});
+
+it('a host that waits for approval says so instead of asking for a threshold', async () => {
+  const waiting = { id: 'awaiting-approval', text: 'this host is waiting', remedy: 'approve it' };
+  const host = {
+    unchecked: async () => ({ members: [], warningDetails: [waiting] }),
+    witnesses: async () => undefined,
+  };
+  await expect(defaultSize(host as never, {})).rejects.toMatchObject({
+    code: 'NOT_A_MEMBER',
+    message: waiting.text,
+    hint: waiting.remedy,
+  });
 });

@@ -454,7 +454,8 @@ describe('sign and verify', () => {
     await json(['sign', 'release', '--hex', '00FF0a0d']);
     await json(['sign', 'release', '--file', file, '--fresh']);
     await json(['sign', 'release', '-'], bytes);
-    await json(['sign', 'release', '--message', '', '--timeout', '1s']);
+    await writeFile(file, '');
+    await json(['sign', 'release', '--file', file, '--timeout', '1s']);
     const requestedBy = expect.stringMatching(/^(user \S+|owner)$/);
     const users = expect.arrayContaining([userInfo().username]);
     const caller = { requestedBy, users, operationId: expect.stringMatching(/^[0-9a-f]{32}$/) };
@@ -740,7 +741,9 @@ describe('human-readable output', () => {
     await withService('sign', fail, async () => {
       const { code, stderr } = await run(['sign', 'release', '--message', 'x']);
       expect([code, stderr]).toEqual([6, expect.stringContaining('connected: shelf (')]);
-      const { error } = JSON.parse((await run(['sign', 'release', '--hex', '', '--json'])).stdout);
+      const { error } = JSON.parse(
+        (await run(['sign', 'release', '--hex', '00', '--json'])).stdout,
+      );
       expect(error.why).toBe(`not connected: ${PEER_B}`);
     });
   });

@@ -328,8 +328,8 @@ describe('the next step', () => {
   it('after join depends on the state of the daemon', async () => {
     const JOIN = ['join', await invitationTo('lab')];
     const first = await offline('c', ...JOIN);
-    expect(lastLine(first)).toBe(
-      'next: start the daemon with `bzzz daemon` to finish joining the cluster, then run `bzzz status` to check whether this host has been admitted',
+    expect(lastLine(first)).toMatch(
+      /^next: start the daemon with `bzzz daemon` .* has been admitted; from the third host on, .*roster approve 12D3/,
     );
     const peerId = peerIdOf(first);
     await report({ peerId, role: null }, { peerId });

@@ -76,6 +76,19 @@ function readProfile(path: string): LoginProfile {
   });
 }
 
+/** Returns the path of the saved login, and those of its SSH key. */
+export function savedLoginFiles(env: NodeJS.ProcessEnv): readonly string[] {
+  const path = savedLoginPath(env);
+  if (path === undefined) return [];
+  try {
+    const { file } = fieldsOf(readProfile(path).credential);
+    return typeof file === 'string' ? [path, file, `${file}.pub`] : [path];
+  } catch {
+    // A command that uses the login reports why it cannot be read.
+    return [path];
+  }
+}
+
 /** @throws NO_TOKEN if there is none; BAD_CONFIG, LOOSE_PERMISSIONS, DISK_FAILED. */
 export function readSavedLogin(io: ProverIo, onWarning?: LoginDeps['onWarning']): Login {
   const path = savedLoginPath(io.env);

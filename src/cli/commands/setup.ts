@@ -192,7 +192,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
       return `join any other hosts, then run ${bzzz('access link')} on two hosts that joined, and log in with both links`;
     if (isAdmitted) return `run ${bzzz('roster')} to list the hosts in the cluster`;
     if (needsApproval) return approvalStep(joined.peerId, recovery !== undefined);
-    const check = `run ${bzzz('status')} to check whether this host has ${admins ? 'accepted the cluster and ' : ''}been admitted`;
+    const check = `run ${bzzz('status')} to check whether this host has ${admins ? 'accepted the cluster and ' : ''}been admitted; from the third host on, that requires \`sudo bzzz roster approve ${joined.peerId}\` on a member other than the inviting host`;
     return daemon === undefined && running === null
       ? `start the daemon with ${start} to finish joining the cluster, then ${check}`
       : check;
@@ -450,6 +450,10 @@ export function addSetup(program: Command, act: Act): void {
       repeated,
     )
     .option(...RECOVERY)
+    .addHelpText(
+      'after',
+      '\nFrom the third host on, a member other than the inviter must run `bzzz roster approve`.',
+    )
     .action(
       act<ChoiceOptions>((context, options, [text = '']) =>
         join(context.withoutTokenVariables(), text, options),

@@ -7,7 +7,7 @@
 
 import { existsSync } from 'node:fs';
 import type { BzzzError } from '../../base/errors.ts';
-import { forLoginFile } from '../../base/hints.ts';
+import { forLoginFile, OR_READ_STALE, OR_WRITE_OFFLINE } from '../../base/hints.ts';
 import { hasSavedLogin, temporaryCluster } from '../../base/home-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { systemAdvice } from '../../base/system-reason.ts';
@@ -27,19 +27,30 @@ import { foreignFileAdvice } from './file-owner.ts';
 const CONNECTION_OPTIONS = ['--socket', '--token-file', '--endpoint'];
 /** Errors whose hint may advise a login. */
 const REFUSALS = ['NO_TOKEN', 'UNAUTHORISED', 'REFUSED_BY_POLICY'];
+/** The commands that read before they write, and whose `--ack local` also allows a stale read. */
+const WRITES_OFFLINE = ['put', 'rm'];
 
-/** @param command such as `key create`. */
+/**
+ * @param command such as `key create`.
+ * @param hasStale whether the command has the option `--stale`.
+ */
 export async function withCallerHints(
   error: BzzzError,
   context: Context,
   command: string,
   argv: readonly string[],
+  hasStale = false,
 ): Promise<BzzzError> {
   const isGeneric = error.hint === systemAdvice(error.cause);
   const foreign = isGeneric ? await foreignFileAdvice(error) : undefined;
   if (foreign !== undefined) return changed(error, foreign);
   // The hints of `login` are about the login that it is creating.
-  const hint = command === 'login' ? error.hint : await hintFor(error, context, argv);
+  let hint = command === 'login' ? error.hint : await hintFor(error, context, argv);
+  if (!hasStale)
+    hint = hint.replace(OR_READ_STALE, WRITES_OFFLINE.includes(command) ? OR_WRITE_OFFLINE : '');
+  // Only this command repeats --force. A faulty host must not make other hosts recommend it.
+  if (error.code === 'APPROVAL_REQUIRED' && argv.includes('--force'))
+    hint = hint.replace(/bzzz roster remove \w+/, '$& --force');
   const { env } = context.io;
   const isHidden = error.code === 'NO_TOKEN' && temporaryCluster(env) && !hasSavedLogin(env);
   return changed(error, {

@@ -114,7 +114,11 @@ export const createAct =
       : [...command.processedArgs];
     await requireDisk(context, command, name);
     if (mayWriteFile(command, io))
-      await (await import('./own-input.ts')).protectInputs(context, command);
+      await (await import('./own-input.ts')).protectInputs(
+        context,
+        command.getOptionValue('out') ?? '-',
+        command,
+      );
     const code = await handler(context, command.opts<O & object>(), args).catch(async (thrown) => {
       throw withPlainPaths(context, await withNames(context, thrown));
     });

@@ -6,7 +6,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
-import { IF_SET_UP_BEFORE, LOGIN_COMMAND, withoutSudo } from '../../base/hints.ts';
+import { IF_SET_UP_BEFORE, LOGIN_COMMAND, withFlags, withoutSudo } from '../../base/hints.ts';
 import { temporaryCluster } from '../../base/home-shell.ts';
 import { isLoginText, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { ConnectOptions as LibraryOptions } from '../../client/node/connect.ts';
@@ -513,11 +513,11 @@ export class Context {
   }
 
   /**
-   * Adapts the commands in a text to a temporary cluster. `sudo` would drop the variables that
-   * select it, and run the command on this machine's real daemon.
+   * Spells the options in a text as flags, and adapts its commands to a temporary cluster. `sudo`
+   * would drop the variables that select it, and run the command on this machine's real daemon.
    */
   advice(text: string): string {
-    return temporaryCluster(this.io.env) ? withoutSudo(text) : text;
+    return withFlags(temporaryCluster(this.io.env) ? withoutSudo(text) : text);
   }
 
   /** Writes to stdout. */

@@ -9,11 +9,8 @@ import { BzzzError } from '../../base/errors.ts';
 import type { SharedOptions } from './context.ts';
 import { pathOf } from './examples.ts';
 
-/** The options and arguments that carry data, which may be empty. */
-const MAY_BE_EMPTY: ReadonlySet<string> = new Set([
-  ...['--message', '--hex'],
-  ...['message', 'value', 'program', 'args', 'words'],
-]);
+/** The arguments that carry data, which may be empty. */
+const MAY_BE_EMPTY: ReadonlySet<string> = new Set(['message', 'value', 'program', 'args', 'words']);
 
 /** The commands, with their subcommands, that never act on another host. */
 const LOCAL =
@@ -29,7 +26,9 @@ const empty = (name: string): BzzzError =>
 function valueError(option: Option, text: string, isList: boolean): BzzzError | undefined {
   const { long = '', flags } = option;
   // The flag of a setting has its own parser, and an empty list overrides the configuration file.
-  if (flags.endsWith('<value>') || MAY_BE_EMPTY.has(long)) return undefined;
+  if (flags.endsWith('<value>')) return undefined;
+  // White space is a message like any other.
+  if (long === '--message' && text !== '') return undefined;
   if ((isList ? /^[\s,]*$/ : /^\s*$/).test(text)) return empty(long);
   if (!/<(?:duration|time)>/.test(flags) || !/^[\d.]+$/.test(text) || Number(text) === 0)
     return undefined;

@@ -6,7 +6,6 @@
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import { savedLoginPath } from '../../base/home-shell.ts';
 import { isStdin } from '../../base/pipes-shell.ts';
 import type { Context } from './context.ts';
 import { pathOf } from './examples.ts';
@@ -18,32 +17,44 @@ const tryStat = (path: string) => stat(path).catch(() => undefined);
 /** The purpose of these commands is to update the file with their credentials. */
 const UPDATE_TOKEN_FILE: readonly string[] = ['login', 'token rotate'];
 
-/** Returns the files that the options, the arguments, the environment and the settings name. */
-async function inputsOf(context: Context, command: Command): Promise<readonly string[]> {
+/** Returns the files that the options and the arguments name. */
+function namedInputs(command: Command): readonly unknown[] {
   const options = command.options
     .filter(({ long, flags }) => long !== '--out' && /file>$/.test(flags))
     .map((option): unknown => command.getOptionValue(option.attributeName()));
   const args = command.registeredArguments.map((argument, i): unknown =>
     argument.name() === 'file' ? command.processedArgs[i] : undefined,
   );
+  return ['-', ...options, ...args].flat();
+}
+
+/** Also returns the credentials and settings, which every command reads. */
+async function inputsOf(context: Context, command?: Command): Promise<readonly string[]> {
   // The command itself reports invalid settings, if it needs them.
   const config = (await context.settings().catch(() => undefined))?.config;
   const { tokenFileFromEnv } = await import('./connection.ts');
-  const tokenFiles = UPDATE_TOKEN_FILE.includes(pathOf(command))
-    ? []
-    : [context.options.tokenFile ?? tokenFileFromEnv(context.io.env), config?.connectorTokenFile];
-  const standing = [savedLoginPath(context.io.env), config?.configFile, config?.keyPassphraseFile];
-  return ['-', ...options, ...args, ...tokenFiles, ...standing]
-    .flat()
-    .filter((path) => typeof path === 'string');
+  const { savedLoginFiles } = await import('../../auth/credentials/saved-login.ts');
+  const { env } = context.io;
+  const tokenFiles =
+    command && UPDATE_TOKEN_FILE.includes(pathOf(command))
+      ? []
+      : [context.options.tokenFile ?? tokenFileFromEnv(env), config?.connectorTokenFile];
+  const standing = [...savedLoginFiles(env), config?.configFile, config?.keyPassphraseFile];
+  return [...(command ? namedInputs(command) : []), ...tokenFiles, ...standing].filter(
+    (path) => typeof path === 'string',
+  );
 }
 
 /**
- * Checks `--out`, or else standard output, before the command runs.
+ * Checks an output before it is written. `-` is standard output.
+ * @param command is omitted for a file that a command names itself, within the directory `--out`.
  * @throws CONFLICT.
  */
-export async function protectInputs(context: Context, command: Command): Promise<void> {
-  const { out = '-' } = command.opts<{ out?: string }>();
+export async function protectInputs(
+  context: Context,
+  out: string,
+  command?: Command,
+): Promise<void> {
   const isStdout = out === '-' || out === '/dev/stdout';
   const output = isStdout ? statStream(context.io.out) : await tryStat(out);
   if (!output?.isFile()) return;

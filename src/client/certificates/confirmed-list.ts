@@ -8,6 +8,7 @@
 import { z } from 'zod';
 import { toBase64 } from '../../base/base64.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { ENDPOINT_OPTION } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import {
   confirmationQuorum,
@@ -156,7 +157,7 @@ async function confirm(
     const message = `only ${confirmed} of ${needed} required holders confirmed the revocation to this client`;
     return new BzzzError('NO_QUORUM', message, {
       why: failures.join('; ') || 'the others are not in your login, or have signed another list',
-      hint: 'run the command again when more holders are reachable, or name a host that you trust with --endpoint NAME',
+      hint: `run the command again when more holders are reachable, or name a host that you trust with ${ENDPOINT_OPTION}`,
     });
   }
   const all = new Set([...result.lacking, ...hosts.flatMap(({ peerId }) => peerId ?? [])]);

@@ -4,6 +4,7 @@
  */
 
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { ENDPOINT_OPTION } from '../../base/hints.ts';
 import { pause } from '../../base/pause.ts';
 import { configOf, differenceOf, type Key, type Lookup } from '../confirmed-key.ts';
 import type { HostClient } from '../host-client.ts';
@@ -78,6 +79,6 @@ export async function changeKey(
   if (field === undefined) return result;
   throw falseResult(
     `the other hosts do not confirm ${what}, and differ in: ${field}`,
-    'repeat the command on another host with --endpoint NAME',
+    `repeat the command on another host with ${ENDPOINT_OPTION}`,
   );
 }

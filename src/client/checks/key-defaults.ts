@@ -19,10 +19,20 @@ export function persistentHosts(client: HostClient): Promise<readonly string[]> 
   return quorumRead(client, read, (ids) => ids);
 }
 
+const NOT_A_MEMBER = ['awaiting-approval', 'not-admitted', 'removed'];
+
+/** @throws NOT_A_MEMBER with the cause that the host's status gives. */
+async function requireMember(client: HostClient): Promise<void> {
+  // The status only improves the caller's error, so it may be missing.
+  const status = await client.unchecked('GET /v1/status').catch(() => undefined);
+  const cause = status?.warningDetails?.find(({ id }) => NOT_A_MEMBER.includes(id));
+  if (cause) throw new BzzzError('NOT_A_MEMBER', cause.text, { hint: cause.remedy });
+}
+
 /**
  * Chooses up to five persistent hosts. A login leaves out those that are not in its link, because
  * one voter may have admitted them.
- * @throws BAD_USAGE if there are fewer than three; the errors of {@link quorumRead}.
+ * @throws BAD_USAGE if there are fewer than three; NOT_A_MEMBER; the errors of {@link quorumRead}.
  */
 async function defaultHolders(
   client: HostClient,
@@ -33,6 +43,7 @@ async function defaultHolders(
   const others = persistent.length - usable.length;
   const omitted = `${counted(others, 'persistent host')} ${others === 1 ? 'is' : 'are'} not in your link`;
   if (usable.length < MIN_HOLDERS) {
+    if (client.login === undefined) await requireMember(client);
     throw new BzzzError('BAD_USAGE', '--threshold and --parties are required', {
       why: `the default needs ${MIN_HOLDERS} persistent hosts, and ${others > 0 ? omitted : `the cluster has ${usable.length}`}`,
       hint: `${others > 0 ? 'log in with a new link' : 'add hosts with `bzzz invite`'}, or specify --threshold 2 --parties 2 for a key that needs both of two hosts`,

@@ -231,7 +231,7 @@ export function checkMessage(
   const why = allow && whyNotAllowed(allow, parsed(), wallMs, userIdOf(name, clusterName), signer);
   // Put the reason in the error message, which is the only part that remote requesters receive.
   if (why !== undefined)
-    refuse(`key ${name} cannot sign "${parsed().text}": ${why}`, 'form', { key: name });
+    refuse(`key ${name} cannot sign ${parsed().text}: ${why}`, 'form', { key: name });
   checkSize(key, message.length);
 }
 

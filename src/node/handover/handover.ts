@@ -71,11 +71,17 @@ const STALL_MS = 15_000;
  */
 const STRAGGLER_FACTOR = 32;
 
-const leaving = (details: { readonly sent?: false }): BzzzError =>
-  new BzzzError('DRAINING', 'this host is leaving the cluster', {
-    hint: 'use another host',
-    details,
-  });
+/** The code is DRAINING after the removal too, so that clients fail over. */
+const leaving = (isMember: boolean, details: { readonly sent?: false }): BzzzError =>
+  new BzzzError(
+    'DRAINING',
+    `this host ${isMember ? 'is leaving' : 'was removed from'} the cluster`,
+    {
+      why: 'the other hosts would not receive its changes',
+      hint: 'use another host',
+      details,
+    },
+  );
 
 export class Handover {
   readonly #deps: HandoverDeps;
@@ -104,10 +110,10 @@ export class Handover {
    */
   async guardWrite<T>(write: () => Promise<T>): Promise<T> {
     const { isMember } = this.#deps;
-    if (this.refusesWrites) throw leaving({ sent: false });
+    if (this.refusesWrites) throw leaving(isMember(), { sent: false });
     const wasMember = isMember();
     const result = await write();
-    if (this.refusesWrites || (wasMember && !isMember())) throw leaving({});
+    if (this.refusesWrites || (wasMember && !isMember())) throw leaving(isMember(), {});
     return result;
   }
 

@@ -19,8 +19,10 @@
  * Elections and signing read records directly, so switching this backend does not affect them.
  * @module
  */
+
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { OR_READ_STALE } from '../../base/hints.ts';
 import { graceMs } from '../../base/overload.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { type Backend, mainBackend } from '../../base/switch.ts';
@@ -253,7 +255,7 @@ export class ResolverBackends {
   #noQuorum(action: string): BzzzError {
     return new BzzzError('NO_QUORUM', `cannot ${action}: too few hosts responded`, {
       why: `a consistent read requires a majority of the hosts, and ${this.#quorumProblem}`,
-      hint: "try again or use another host; to accept this host's copy, which may be out of date, use --stale",
+      hint: `try again or use another host${OR_READ_STALE}`,
     });
   }
 }

@@ -17,6 +17,7 @@
 
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { OR_WRITE_OFFLINE } from '../../base/hints.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
@@ -202,7 +203,7 @@ export class VersionWriter {
       : 'the sync backend of this host is local (BZZZ_SYNC_BACKEND)';
     return new BzzzError('NO_QUORUM', `cannot write to ${at}: too few hosts responded`, {
       why: `a write requires a majority of the hosts, and ${state}; nothing was stored`,
-      hint: 'start more hosts or use another host; to work offline, use --ack local',
+      hint: `start more hosts or use another host${OR_WRITE_OFFLINE}`,
       details: { required: 'quorum', stored: false },
     });
   }

@@ -59,7 +59,7 @@ describe('on dht', () => {
     const { reads, opened } = setup('real', false);
     await expect(reads.open(PAGE)).rejects.toMatchObject({
       code: 'NO_QUORUM',
-      hint: expect.stringContaining('--stale'),
+      hint: expect.stringContaining('stale: true'),
     });
     expect(opened).toEqual([]);
   });

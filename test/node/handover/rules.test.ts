@@ -110,7 +110,10 @@ describe('a host that leaves', () => {
       isMember = false;
     });
     after.resolve();
-    await expect(second).rejects.toMatchObject({ code: 'DRAINING' });
+    await expect(second).rejects.toMatchObject({
+      code: 'DRAINING',
+      message: 'this host was removed from the cluster',
+    });
   });
 
   it('refuses writes from the final pass for the second host that wants to remove it', async () => {

@@ -60,7 +60,7 @@ it('fails a large write that too many hosts refuse, and leaves nothing behind', 
     code: 'TOO_LARGE',
     message: 'cannot replicate the file: 2 of 3 hosts refused to store it',
     why: "the author's quota for large content on honest, mallory is too small",
-    hint: expect.stringMatching(/storage\.capacity.* on honest, mallory.*--ack local/),
+    hint: expect.stringMatching(/storage\.capacity.* on honest, mallory.*ack: 'local'/),
   };
   await expect(put('large', randomBytes(LARGE))).rejects.toMatchObject(refusal);
   expect(stored()).toEqual(before);

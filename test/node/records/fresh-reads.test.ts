@@ -189,7 +189,7 @@ describe('by default', () => {
       hosts.lan.cut = () => true;
       await expect(seq()).rejects.toMatchObject({
         code: 'NO_QUORUM',
-        hint: expect.stringContaining('--stale'),
+        hint: expect.stringContaining('stale: true'),
       });
       expect(await seq(STALE)).toBe(1);
       hosts.lan.cut = () => false;

@@ -18,6 +18,7 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { displayName } from '../../terminal/file-arguments.ts';
 import { failure, writeOutput } from '../../terminal/output-file.ts';
+import { protectInputs } from '../../terminal/own-input.ts';
 import { tryStat } from '../../terminal/stream-files.ts';
 import { listingWarnings, type Problem, requireNoProblems, runBatch, WORKERS } from './batch.ts';
 import {
@@ -240,6 +241,7 @@ async function download(
         hint: 'store it with `bzzz put`, move it away, or add --force to replace it',
       });
     }
+    if (found) await protectInputs(context, file);
     await writeOutput(context, file, content.parts, {
       secret,
       umask: true,

@@ -142,6 +142,8 @@ async function getFile(
           return await writeStdout(context, context.io.out.isTTY ? asText(context, parts) : parts);
         const { writeOutput } = await import('../../terminal/output-file.ts');
         const target = keepsName ? await localFileFor(context, file, out) : out;
+        if (keepsName)
+          await (await import('../../terminal/own-input.ts')).protectInputs(context, target);
         await writeOutput(context, target, parts, { secret: isEncrypted && !options.sealed });
         context.result(withPath({ address, file: target, ...reported }), () => '');
       } finally {

@@ -23,6 +23,7 @@ import {
 import { differences } from '../../../client/admin/differences.ts';
 import { listName, survey } from '../../../client/admin/survey.ts';
 import type { Offboarding } from '../../../client/certificates/offboarding.ts';
+import { hasUsers } from '../../../client/cluster-users.ts';
 import { trustedLink } from '../../../client/known-hosts.ts';
 import type { Login } from '../../../client/node/login.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -43,6 +44,18 @@ export const DRY_RUN = ['--dry-run', 'Show the change, but do not sign it'] as c
 export async function requireLogin(context: Context): Promise<Login> {
   const login = await context.asUser().login();
   if (login !== undefined) return login;
+  // Without a daemon to ask, a login is the more likely step.
+  if (
+    !(await context
+      .client({ waitForStart: false })
+      .then(hasUsers)
+      .catch(() => true))
+  ) {
+    throw new BzzzError('NO_TOKEN', 'this cluster has no users yet', {
+      why: 'only an administrator can change users, and the owners of the hosts install the first one',
+      hint: 'run `sudo bzzz access init NAME --ssh-key FILE` on each host, then log in as that administrator',
+    });
+  }
   throw new BzzzError('NO_TOKEN', 'you must log in as an administrator to change users', {
     why: "hosts accept only changes that an administrator's SSH key has signed",
     hint: `run ${LOGIN_COMMAND}; on a host, \`bzzz access link\` prints the link; specify the links of two hosts`,
