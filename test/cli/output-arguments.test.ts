@@ -8,7 +8,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import { writeOutput } from '../../src/cli/terminal/output-file.ts';
@@ -95,4 +95,11 @@ it.each([
   expect((await run(line.replaceAll('@', at))).stderr).toContain(message);
   const after = ['file', 'other'].map((name) => readFileSync(at + name, 'utf8'));
   expect([after, h.node.calls.length]).toEqual([[content, 'other'], before]);
+});
+
+it('`get` into a directory leaves a file that it reads alone', async () => {
+  const config = join(mkdtempSync(join(h.dir, 'out-')), 'x');
+  writeFileSync(config, '# settings\n', { mode: 0o600 });
+  const { stderr } = await run(`get ucxl://a:b@c:d/x --config ${config} --out ${dirname(config)}`);
+  expect(stderr).toContain('which the command reads');
 });

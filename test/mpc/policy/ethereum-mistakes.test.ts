@@ -109,3 +109,7 @@ it.each([
 ] as const)('decides by its prefix whether %s is a credential', (_, message, expected) => {
   expect(isPrivate({ ...request(message, 'keccak256'), key: key as never })).toBe(expected);
 });
+
+it('adds no quotes to the description of a message, which may have its own', () => {
+  expect(errorOf(toHex('x'), 'keccak256')).toContain('key k cannot sign undecoded');
+});
