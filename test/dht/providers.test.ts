@@ -206,8 +206,8 @@ describe('a provider that left the peer store', () => {
       // Peer stores forget peers that they have not seen for six hours.
       await bare[2]!.libp2p.peerStore.delete(bare[0]!.libp2p.peerId);
       const options = { signal: AbortSignal.timeout(5_000), path };
-      const events = await collect(network.sendRequest(bare[2]!.libp2p.peerId, request, options));
-      return events.at(-1)?.name;
+      const events = network.sendRequest(bare[2]!.libp2p.peerId, request, options);
+      return (await Array.fromAsync(events)).at(-1)?.name;
     };
     // The peer is still connected, so background traffic can restore its entry.
     await expect.poll(lastEvent, SLOW).toBe('QUERY_ERROR');
