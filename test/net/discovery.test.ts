@@ -148,7 +148,7 @@ describe('discovery', () => {
     await second.stop();
   });
 
-  it('remembers after a crash the address of a host whose admission was slow', async () => {
+  it('remembers a host's address after a crash right after its slow admission', async () => {
     const w = world();
     w.members.delete(ben);
     const crashed = w.make();
@@ -157,7 +157,7 @@ describe('discovery', () => {
     await w.advance(3_000);
     w.members.set(ben, { peerId: ben });
     crashed.membersChanged();
-    await w.advance(3_000);
+    await w.advance(0);
     const restarted = w.make();
     await restarted.start();
     expect(restarted.addressBook.addrs(ben)).toEqual([at(2)]);

@@ -208,8 +208,9 @@ export class Discovery {
 
   /** Schedules an early search, and stores the addresses of new members. */
   membersChanged(): void {
-    // A host's address arrives before its admission, when it is not yet stored.
-    this.#saveSoon();
+    // A host's address arrives before its admission, when it is not yet stored. Do not delay the write:
+    // the new host now deletes its invitation, so after a crash of both, neither could find the other.
+    this.#store();
     this.#changedAt = this.#deps.clock.now();
     const delayMs = FIRST_SEARCH_MS + batchingMs(this.#deps.roster().members.size);
     if (!this.#isSearching) this.#scheduleSearch(delayMs);
@@ -422,7 +423,7 @@ export class Discovery {
     const known = hosts.filter(({ addrs }) => addrs.length > 0).slice(0, LIMITS.rosterMembers);
     if (known.length === 0) return;
     this.#saving = this.#deps.store
-      .put(KEY, encode(known), { retry: true })
+      .put(KEY, encode(known), { sync: true, retry: true })
       .catch((thrown: unknown) => {
         this.#deps.log.warn(
           { error: errorText(thrown), hint: CHECK_DISK },
