@@ -148,7 +148,7 @@ describe('discovery', () => {
     await second.stop();
   });
 
-  it('remembers a host's address after a crash right after its slow admission', async () => {
+  it('remembers the address of a host if it crashes right after a slow admission', async () => {
     const w = world();
     w.members.delete(ben);
     const crashed = w.make();
