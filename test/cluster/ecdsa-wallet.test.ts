@@ -58,10 +58,11 @@ const hasStatus = (nodes: readonly TestNode[], name: string, epoch: number, stat
     ),
   );
 
+/** Creates a key without a guard, so that the hosts' owners can use it. */
 async function create(name: string, options: object = {}, holders = [a, b, c]): Promise<KeyView> {
   const participants = ids(holders);
   const request = { name, suite, threshold: 2, parties: holders.length, participants, ...options };
-  const key = await a.post<KeyView>('/v1/keys', request);
+  const key = await a.post<KeyView>('/v1/keys', { ...request, guard: null });
   await hasStatus(holders, name, 0);
   return key;
 }
