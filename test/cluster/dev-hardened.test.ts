@@ -96,8 +96,10 @@ it.skipIf(!canHideProc || lacks('ssh-keygen'))(
     bzzz user add ada --ssh-key ada.pub --may sign:release,write >&2
     LINK=$(bzzz access link -q) PATH=$PWD/package/bin:$PATH XDG_STATE_HOME=$PWD/laptop SSH_AUTH_SOCK= "$@"`;
     const tasks = `bzzz login "$LINK" --ssh-key ada -q
-    echo old | tee notes.txt > old.sig
+    echo old > notes.txt
+    bzzz sign release --message earlier --out old.sig >&2
     bzzz sign release --file notes.txt --out old.sig >&2
+    bzzz verify release --file notes.txt --signature-file old.sig >&2
     wc -c < old.sig
     bzzz put notes.txt - < notes.txt >&2
     EDITOR='sed -i s/old/new/' bzzz edit notes.txt >&2
