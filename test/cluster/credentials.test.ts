@@ -16,6 +16,7 @@ import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.t
 import { agree, type as typeOn } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
+import { retire } from '../support/retire.ts';
 import { lacksParamiko, lacksSsh, Sshd } from '../support/sshd.ts';
 import { Users } from '../support/users.ts';
 
@@ -183,8 +184,7 @@ describe.skipIf(!hasOpenssl)('a TLS authority with an Ed25519 key', () => {
     `;
     const checkOld = 'openssl verify -CAfile roots.crt -CRLfile lists.crl -crl_check old.crt';
     expect(await inFolder(forEd(rotate) + checkOld)).toMatch(/wiki.crt: OK.*old.crt: OK/s);
-    await type('bzzz key retire ed');
-    await agree(cluster.nodes[1] ?? cluster.founder);
+    await retire('ed', cluster.founder, cluster.node(1));
     await until('the key is retired', async () => /^ed .*retired/m.test(await type('bzzz key ls')));
     expect(await inFolder('openssl verify -CAfile tls2.crt wiki.crt')).toContain('wiki.crt: OK');
     await expect(inFolder('openssl verify -CAfile tls2.crt old.crt')).rejects.toThrow(
