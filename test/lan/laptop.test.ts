@@ -17,8 +17,9 @@ import {
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { AuditRow } from '../../src/audit/row.ts';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
-import { type } from '../support/doc-shell.ts';
+import { agree, type } from '../support/doc-shell.ts';
 import { Host } from '../support/lan-hosts.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
 import { steps } from '../support/pages.ts';
@@ -272,10 +273,19 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
   });
 
   describe.each([
-    ['host tokens', 'export BZZZ_TOKEN_FILE=~/bzzz.tokens'],
-    ['a login', 'unset BZZZ_TOKEN_FILE'],
-  ])('with %s', (_, select) => {
+    ['host tokens', 'export BZZZ_TOKEN_FILE=~/bzzz.tokens', false],
+    ['a login', 'unset BZZZ_TOKEN_FILE', true],
+  ])('with %s', (_, select, isGuarded) => {
     beforeAll(async () => {
+      // Host tokens cannot use a guarded key.
+      const rules = `bzzz key rules ada ${isGuarded ? '--guard' : '--no-guard'}`;
+      await Promise.all([type(attic, rules), agree(cellar)]);
+      for (const node of cluster.nodes) {
+        await until(`${node.name} has the new rules`, async () => {
+          const { guard } = await node.get<KeyView>('/v1/keys/ada');
+          return Boolean(guard) === isGuarded;
+        });
+      }
       await sh(`kill $AGENT && wait $AGENT && ${select}`);
       await startAgent();
     });
@@ -324,7 +334,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
       webhooks()
         .split('\n')
         .slice(0, -1)
-        .find((line) => line.includes('"approval.pending"')),
+        .find((line) => line.includes('"approval.pending"') && line.includes('"release"')),
     );
     const { text, requests } = JSON.parse(body);
     expect(requests).toMatchObject([{ key: 'release', requestedBy: 'token ci', needs: 2 }]);
