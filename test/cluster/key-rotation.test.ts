@@ -121,8 +121,12 @@ it.skipIf(lacks('age') || lacks('sops'))('SOPS with the transit API', async () =
   const usage =
     /used by [\s\S]*n3 \(.*token sops.*\): \d+ decryption[\s\S]*sops on n3[\s\S]*rare use proves nothing/;
   expect(await type(b, 'bzzz key retire secrets')).toMatch(usage);
-  const approve = 'bzzz session ls | sed -n "s/^pending approval: //p" | sh';
-  await until('the approver sees the report', async () => usage.test(await type(c, approve)));
+  const approve = await until(
+    'the approver is asked',
+    async () => /^pending approval: (.*)$/m.exec(await type(c, 'bzzz session ls'))?.[1],
+  );
+  await expect(type(c, approve)).rejects.toThrow(usage);
+  await type(c, `${approve} --yes secrets`);
   await until('the key is retired', async () =>
     /^secrets .*retired/m.test(await onHost('bzzz key ls')),
   );
