@@ -117,6 +117,7 @@ describe('backup and restore', () => {
     await until('a leader', () => cluster.founder.get('/v1/leader').then(() => true));
     const watchers = [cluster.founder, lost];
     for (const node of watchers) await reports(node, ['restored'], /demote n3.*then restart/);
+    await cluster.second(cluster.founder, 'demote', lost);
     await type(cluster.founder, steps('recovery:demote', { attic: lost.name }));
     await until('it knows', () =>
       readFileSync(lost.logFile, 'utf8').includes('it can become a voter again after a restart'),
