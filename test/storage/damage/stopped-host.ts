@@ -107,7 +107,8 @@ export const stateOf = (dir: string): Promise<object> =>
   withHost(dir, async ({ node, peerId, lines }) => {
     const files: string[] = [];
     for (const address of [PAGE, LARGE]) {
-      const { read, size } = await node.records.reads.open(address, {});
+      // The other voter is stopped, and the trials are about this host's own copy.
+      const { read, size } = await node.records.reads.open(address, { consistent: false });
       const bytes = await readAll(read(AbortSignal.timeout(10_000)), size).catch((thrown) => {
         if (!lines.some((line) => line.includes('found a corrupt block'))) throw thrown;
         throw new BzzzError('STORE_CORRUPT', 'the log reports a corrupt block');
