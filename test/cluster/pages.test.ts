@@ -286,8 +286,13 @@ describe('lost hosts', () => {
     // The only voter leads first, but it promotes others, and any of them may win a later election.
     await leads('cellar');
     // The recovery has left them out, so the leader does not promote them by itself.
-    await until('a promotion', () => cluster.change(host('attic'), 'promote', host('cellar')));
-    await until('another', () => cluster.change(host('attic'), 'promote', host('shed')));
+    await until('a promotion', () => type('attic', 'bzzz roster promote cellar'));
+    await until('an approval', () =>
+      expect(type('attic', 'bzzz roster promote shed'))
+        .rejects.toThrow('APPROVAL_REQUIRED')
+        .then(() => true),
+    );
+    await until('another promotion', () => type('cellar', 'bzzz roster promote shed'));
     await until('others vote again', async () => {
       const { voters, warnings } = await host('attic').get<{ voters: number; warnings: string[] }>(
         '/v1/status',
