@@ -290,9 +290,12 @@ export class StoredData {
       this.#holder.post('/v1/ca', { name: CA, names: ['*.lab'], ...shape }),
     );
     const generate = 'req -new -newkey ed25519 -nodes -keyout /dev/null -subj /CN=web.lab';
-    const csr = String(execFileSync('openssl', generate.split(' '), { stdio: 'pipe' }));
+    // Each certificate has its own key, because new holders refuse the key of a revoked one.
     const issue = () =>
-      this.#holder.post<{ serial: string }>(`${route}/certificates`, { csr, san: ['web.lab'] });
+      this.#holder.post<{ serial: string }>(`${route}/certificates`, {
+        csr: String(execFileSync('openssl', generate.split(' '), { stdio: 'pipe' })),
+        san: ['web.lab'],
+      });
     const revoked: string[] = [];
     for (const i of range(1 + this.#size.files / 200)) {
       const { serial } = await insist('a certificate', issue);
