@@ -150,11 +150,12 @@ describe('an x25519 key', () => {
     mkdirSync(at('disk'));
     mountDisk(at('disk'), 'size=160k');
     onTestFinished(() => unmountDisk(at('disk')));
-    write('disk/kept', 'old');
+    const old = await output('encrypt box', Buffer.from('old'));
+    write('disk/kept', old);
     for (const line of ['encrypt box --file @plain', 'decrypt box --file @plain.age']) {
       expect((await bzzz(`${line} --out @disk/kept`)).stderr).toContain('DISK_FAILED');
     }
-    expect([readdirSync(at('disk')), String(read('disk/kept'))]).toEqual([['kept'], 'old']);
+    expect([readdirSync(at('disk')), read('disk/kept')]).toEqual([['kept'], old]);
     // Only the last write is short.
     const { stderr } = await sh('bzzz decrypt box --file plain.age > disk/redirected');
     expect(stderr).toContain('cannot write stdout');
