@@ -8,13 +8,11 @@ import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { withApprovals } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
-import { patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 let cluster: Cluster;
 let [a, b, c, d] = [] as unknown as [TestNode, TestNode, TestNode, TestNode];
 beforeAll(async () => {
-  const launches = await Promise.all([0, 1, 2, 3].map(patchedLaunchOptions));
-  cluster = await Cluster.start(4, {}, (i) => launches[i]);
+  cluster = await Cluster.start(4);
   [a, b, c, d] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
 });
 afterAll(() => cluster?.stop());
