@@ -75,10 +75,14 @@ it('the removed holders roll back the roster and decrypt again', async () => {
   await agreedLeader([attic, cellar]);
   for (const node of [attic, cellar]) expect(await decrypt(node)).toMatchObject({ plaintext });
 
-  // Only attic has seen the admission of n4, and a placeholder needs two endorsers.
-  await until('the exclusion', async () => (await rosterOf(cellar)).epoch === goodEpoch + 2);
+  await until('the exclusions', async () => (await rosterOf(cellar)).epoch === goodEpoch + 4);
   const entries = await cellar.get<RosterEntryView[]>(`/v1/roster/history?after=${goodEpoch + 1}`);
-  expect(entries.map(({ change, hosts }) => `${change} ${hosts[0]?.name}`)).toEqual(['remove n3']);
+  // An exclusion is postponed until the second endorser has the recovery, so their order varies.
+  expect(entries.map(({ change, hosts }) => `${change} ${hosts[0]?.name}`).sort()).toEqual([
+    'admit n4',
+    'remove n3',
+    'remove n4',
+  ]);
   await sameRoster([attic, cellar]);
   await oneChain([attic, cellar]);
   const invitations = await attic.get<{ state: string }[]>('/v1/invitations');
