@@ -1,5 +1,6 @@
 /** Every kind of client uses one saved login, and keeps working while real daemons fail. */
 import { execFileSync, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -35,9 +36,12 @@ function background(line: string) {
   return { child, prints, output: () => output };
 }
 
+/** The host that serves a write. `whoami` asks several hosts, and names the fastest. */
 async function currentHost(): Promise<TestNode> {
-  const { host } = JSON.parse(await bzzz('whoami --json'));
-  return cluster.nodes.find(({ peerId }) => peerId === host)!;
+  const probe = `notes/${randomUUID()}`;
+  await bzzz(`put ${probe} -`, 'probe');
+  const [{ author }] = JSON.parse(await bzzz(`history ${probe} --json`));
+  return cluster.nodes.find(({ peerId }) => peerId === author)!;
 }
 
 describe.skipIf(lacks('ssh-keygen') || lacks('age'))('a person who has logged in', () => {
