@@ -66,10 +66,10 @@ afterAll(() => cluster?.stop());
 it('gives the list to an invited host, and advises one whose invitation is older', async () => {
   office = await cluster.prepare();
   await attic.post('/v1/access/init', listBody(head()));
-  await office.start();
-  ({ peerId: office.peerId } = await office.get<{ peerId: string }>('/v1/status'));
+  // `cellar` joins first, because a host without the list cannot approve one that has it.
   cellar = await cluster.add();
   await serves(cellar);
+  await office.start();
   // `office` seals its state before it has a list or a TLS key.
   recoveryKeys = await protect(cluster);
   await until('a warning', async () => {
