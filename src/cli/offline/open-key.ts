@@ -8,7 +8,7 @@ import { verbOf } from '../../mpc/types.ts';
 import { systemRandom } from '../../system/system.ts';
 import type { Context } from '../terminal/context.ts';
 import { type Quorum, selectQuorum } from './quorum.ts';
-import { findKey, namesakeWarnings } from './share-set.ts';
+import { findKey } from './share-set.ts';
 import { readSources, type SourceOptions } from './sources.ts';
 
 /**
@@ -23,9 +23,7 @@ export async function openKey(
   options: SourceOptions,
 ): Promise<Quorum> {
   using set = await readSources(context, options, { only: nameOrId });
-  const keys = set.keys();
-  const found = findKey(set, keys, nameOrId);
-  context.warnAlways(namesakeWarnings(keys, nameOrId, found));
+  const found = findKey(set, set.keys(), nameOrId);
   const { name, suite } = found.newest.key;
   if (verbOf(suite) !== use) {
     throw new BzzzError('NOT_SUPPORTED', `key ${name} cannot ${use}`, {

@@ -47,8 +47,6 @@ export interface KeyShares {
   readonly newest: KeyEntry;
   /** Whether the key is retired in every file that knows it, or one file proves that to the others. */
   readonly isRetired: boolean;
-  /** Whether every file that knows the key gives its name to another key. */
-  readonly isShadowed: boolean;
   /** Newest first, starting with the link of `newest`. */
   readonly links: readonly [LinkShares, ...LinkShares[]];
   /** All shares of the key, including duplicates and `unmatched`. */
@@ -146,8 +144,7 @@ export class ShareSet implements Disposable {
       if (own === undefined || own.retirement !== undefined) return true;
       return saved.some(({ current }) => provesRetirement(current, own, source.clusterId));
     });
-    const isShadowed = saved.every(({ current }) => current.isShadowed);
-    return { newest, isRetired, isShadowed, links, shares, unmatched: [...unmatched] };
+    return { newest, isRetired, links, shares, unmatched: [...unmatched] };
   }
 
   [Symbol.dispose](): void {
@@ -171,15 +168,15 @@ const newestFirst = (a: KeyEntry, b: KeyEntry): number =>
   b.key.epoch - a.key.epoch || b.changeCount - a.changeCount || compareText(b.key.sid, a.key.sid);
 
 /**
- * Finds a key by name or id. A name selects the key that the hosts received first. The daemon follows
- * the access list instead, so the caller must show {@link namesakeWarnings}.
+ * Finds a key by name or id. A name prefers keys that are not retired. The daemon lets the access list
+ * choose among several of those, and without the cluster only the user can.
  * @throws NOT_FOUND; CONFLICT if the name is ambiguous.
  */
 export function findKey(set: ShareSet, keys: readonly KeyShares[], nameOrId: string): KeyShares {
   const byId = keys.filter(({ newest }) => newest.key.keyId === nameOrId);
   const named = keys.filter(({ newest }) => newest.key.name === nameOrId);
-  const owners = named.filter(({ isShadowed }) => !isShadowed);
-  const found = [byId, owners].find(({ length }) => length > 0) ?? named;
+  const live = named.filter(({ isRetired }) => !isRetired);
+  const found = [byId, live].find(({ length }) => length > 0) ?? named;
   const [first] = found;
   if (first === undefined) {
     const files = [...new Set(set.sources.map(({ file }) => file))].join(', ');
@@ -195,18 +192,4 @@ export function findKey(set: ShareSet, keys: readonly KeyShares[], nameOrId: str
     hint: 'specify the key ID instead of the name',
     details: { keyIds },
   });
-}
-
-/** Warns if {@link findKey} had to choose between several keys of one name. */
-export function namesakeWarnings(
-  keys: readonly KeyShares[],
-  nameOrId: string,
-  found: KeyShares,
-): readonly string[] {
-  const others = keys.filter((one) => one !== found && one.newest.key.name === nameOrId);
-  if (others.length === 0) return [];
-  const keyIds = others.map(({ newest }) => newest.key.keyId).join(', ');
-  return [
-    `using key ${found.newest.key.keyId}, but the access list may give the name ${nameOrId} to another key (${keyIds}); specify the key ID instead of the name`,
-  ];
 }

@@ -12,13 +12,7 @@ import { suiteOf } from '../../threshold/suites/index.ts';
 import type { Context } from '../terminal/context.ts';
 import { failureLines } from '../terminal/failure-text.ts';
 import { table } from '../terminal/text.ts';
-import {
-  findKey,
-  type KeyShares,
-  namesakeWarnings,
-  type ShareSet,
-  usableLink,
-} from './share-set.ts';
+import { findKey, type KeyShares, type ShareSet, usableLink } from './share-set.ts';
 import { closestLink, missingHolders, tooFewShares } from './shortfall.ts';
 import { readSources } from './sources.ts';
 
@@ -151,10 +145,7 @@ export async function verifyBackups(
   const selected = new Set(wanted.map((name) => findKey(set, all, name)));
   const checked = selected.size === 0 ? all : [...selected];
   const errors = [...shortfalls(set, checked), ...damage(set)];
-  const warnings = [
-    ...wanted.flatMap((name) => namesakeWarnings(all, name, findKey(set, all, name))),
-    ...warningsOf(set, checked),
-  ];
+  const warnings = warningsOf(set, checked);
   const keys = checked.map(keyReport);
   const files = set.sources.map(({ file, host, createdAtMs, saved }) => ({
     file,

@@ -224,7 +224,7 @@ describe('backup verify', () => {
       certificate: encodeParts({ ...entry.state, ...parts }),
     }).flatMap((op) => (op.type === 'put' ? [{ table: 'keys', row: [op.key, op.value] }] : []));
 
-  it('warns if the order of arrival has chosen between two keys of one name', async () => {
+  it('refuses a name that two keys have, whichever the hosts received first', async () => {
     const other = await TestCluster.start(2);
     onTestFinished(() => other.stop());
     const { party, deps } = other.node(1);
@@ -236,11 +236,15 @@ describe('backup verify', () => {
     const twin = { ...deps.keyring.get('p256'), isShadowed: true };
     await save('twin', 0, crafted(twin, {}));
     const sources = from('a0', 'b0', 'twin');
-    expect((await expectSigns('p256', sources)).stderr).toContain(twin.key.keyId);
+    const signed = await run(`offline sign p256 ${sources} --message hello`);
+    expect(signed).toMatchObject({ stdout: '', stderr: expect.stringContaining(twin.key.keyId) });
+    expect(signed.stderr).toContain('2 keys are named p256');
     const verify = (key: string) =>
       run(`backup verify @a0 @b0 @twin --passphrase-file @pass --key ${key}`);
-    expect((await verify('p256')).stderr).toContain('may give the name');
-    expect((await verify(keyOf('p256').keyId)).stderr).not.toContain('may give the name');
+    expect((await verify('p256')).stderr).toContain('2 keys are named p256');
+    expect((await verify(keyOf('p256').keyId)).stdout).toContain('p256');
+    const byId = await run(`offline sign ${keyOf('p256').keyId} ${sources} --message hello`);
+    expect(byId.code, byId.stderr).toBe(0);
   });
 
   it('does not count the shares of another key under a crafted certificate', async () => {
