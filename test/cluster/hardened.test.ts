@@ -238,22 +238,10 @@ describe.skipIf(oldReleaseMissing())('a cluster that the previous release has no
     const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     const recoveryKeys = await protect(cluster);
     await Users.init(cluster);
-    await a.post('/v1/keys', {
-      name: 'release',
-      suite: 'ed25519',
-      threshold: 2,
-      parties: 3,
-      guard: null,
-    });
+    await a.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 });
     const mole = await cluster.add();
     const participants = [a.peerId, b.peerId, mole.peerId];
-    await a.post('/v1/keys', {
-      name: 'planted',
-      suite: 'ed25519',
-      threshold: 2,
-      participants,
-      guard: null,
-    });
+    await a.post('/v1/keys', { name: 'planted', suite: 'ed25519', threshold: 2, participants });
     await a.json(['roster', 'remove', mole.name, '--yes', mole.name]);
     await mole.kill();
     cluster.program = bzzzPath;

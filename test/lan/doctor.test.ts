@@ -217,7 +217,10 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
 
     it('two hosts have the same name', async () => {
       await restart(2, { BZZZ_NODE_NAME: 'n2' });
-      await until('the name is known', async () => (await member(0))[0]?.id === 'equal-names');
+      await until('the name is known', async () => {
+        await expectCause(member(0), 'equal-names', '2 hosts are named n2');
+        return true;
+      });
       await restart(2, { BZZZ_NODE_NAME: 'n3' });
     });
 

@@ -38,7 +38,11 @@ describe.skipIf(missing !== undefined)('versioned addresses', () => {
     await cluster?.stop();
     lan?.remove();
   });
-  afterEach(() => lan.heal());
+  afterEach(async () => {
+    lan.heal();
+    // A host refuses writes until it has reconnected to a quorum.
+    await cluster.meshed();
+  });
 
   it('every host reads 50 versions by number, offset, time and pin', async () => {
     const address = 'ucxl://shared:notes@lab:many/page';

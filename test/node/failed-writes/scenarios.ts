@@ -47,9 +47,12 @@ const accepts = ({ node }: Host, token: string): boolean =>
 const createToken = (host: Host, name: string, may = 'read') =>
   host.call<{ token: string }>('POST', '/v1/tokens', { name, may: [may] });
 
+/** The cluster has users, and the scenarios sign as a host's owner. */
+const UNGUARDED = { suite: 'ed25519', guard: null };
+
 async function createKey(c: Cluster, options: object = {}): Promise<string> {
   const name = unique();
-  const key = { name, suite: 'ed25519', ...heldBy(c.ada, c.ben), ...options };
+  const key = { name, ...UNGUARDED, ...heldBy(c.ada, c.ben), ...options };
   await c.ben.call('POST', '/v1/keys', key);
   await c.until('the key is settled', () => expectSettled(c, name));
   return name;
@@ -88,7 +91,7 @@ const rosterChange =
 const keyGeneration =
   (via: 'ada' | 'ben', path: string, options = (): object => ({})): Scenario =>
   (c) => {
-    const key = { name: unique(), suite: 'ed25519', ...heldBy(c.ada, c.ben), ...options() };
+    const key = { name: unique(), ...UNGUARDED, ...heldBy(c.ada, c.ben), ...options() };
     const act = () => c[via].call('POST', path, key);
     return {
       act,
