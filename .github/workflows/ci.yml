@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 75
     # The tests use Debian's packages, and need root to create network and mount namespaces.
     container: &debian
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init --shm-size=6g
     steps:
       - &checkout
@@ -70,7 +70,7 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    container: node:24-bookworm
+    container: node:26-bookworm
     defaults:
       run:
         # Naming the shell sets pipefail, so that `tee` does not hide a failure.

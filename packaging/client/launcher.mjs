@@ -1,6 +1,11 @@
 #!/usr/bin/env node
-/** The `bzzz` executable of the client package. It runs on the system's Node, from version 20.11. */
-import '../dist/polyfills.js';
+/** The `bzzz` executable of the client package. It runs on the system's Node. */
+
+// npm only warns about `engines`, and an older Node would fail with a syntax error.
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(`error: bzzz requires Node 26 or later (found: ${process.version})\n`);
+  process.exit(1);
+}
 
 // The equivalents of the options `--disable-proto=delete` and `--disable-sigusr1` in bin/bzzz.
 Reflect.deleteProperty(Object.prototype, '__proto__');

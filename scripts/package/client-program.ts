@@ -18,11 +18,10 @@ const DAEMON_SOURCES = [
   'src/cli/doctor/examine.ts',
   // `bzzz help prometheus` would add the code that reads the daemon's metrics.
   'src/status/metric-catalog.ts',
-  // Offline use of backups needs the daemon's protocols, and the Argon2 of its Node runtime.
+  // Offline use of backups needs the daemon's protocols.
   'src/cli/offline/share-set.ts',
 ].map((name) => join(root, name));
 const STUB = 'needs-daemon';
-const POLYFILLS = 'polyfills';
 const AGE_PLUGIN = 'age-plugin/main';
 
 /** Returns a plugin that bundles `code` in place of the source file at `path`. */
@@ -47,10 +46,8 @@ export async function bundleClientProgram(): Promise<ClientProgram> {
       main: entry,
       [AGE_PLUGIN]: join(root, 'src/cli/age-plugin.ts'),
       [STUB]: join(root, `src/cli/${STUB}.ts`),
-      [POLYFILLS]: join(root, `packaging/client/${POLYFILLS}.ts`),
     },
     platform: 'node',
-    transform: { target: 'node20' },
     plugins: [
       // The sources load libsecp256k1 from node_modules, but this package has no dependencies.
       replaceModule(
@@ -84,9 +81,7 @@ export async function bundleClientProgram(): Promise<ClientProgram> {
   const files = new Map<string, string>();
   const leftOut: string[] = [];
   const sources: string[] = [];
-  const reachable = new Set(
-    chunksOf(['main', AGE_PLUGIN, STUB, POLYFILLS].map((name) => `${name}.js`)),
-  );
+  const reachable = new Set(chunksOf(['main', AGE_PLUGIN, STUB].map((name) => `${name}.js`)));
   for (const chunk of reachable) {
     if (!needsDaemon(chunk)) {
       files.set(chunk.fileName, chunk.code);

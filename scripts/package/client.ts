@@ -2,7 +2,7 @@
  * Builds the npm package `bzzz-client`: `npm run pack:client -- [--out DIR]`. It prints the path of
  * the tarball, which is in build/ by default.
  *
- * The package has the client library and the whole command line, bundled for Node 20 without any
+ * The package has the client library and the whole command line, bundled without any
  * dependencies. The libraries of the wallet adapters are optional peer dependencies.
  * @module
  */
@@ -100,8 +100,7 @@ function addManifest(stage: Stage): void {
     },
     peerDependencies,
     peerDependenciesMeta,
-    // For import.meta.dirname.
-    engines: { node: '>=20.11' },
+    engines: manifest.engines,
   };
   stage.write('package.json', `${JSON.stringify(own, undefined, 2)}\n`);
   stage.copy(join(root, 'packaging/client/README.md'), 'README.md');

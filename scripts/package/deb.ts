@@ -138,7 +138,7 @@ Version: ${manifest.version}
 Architecture: ${architecture}
 Maintainer: ${options.maintainer}
 Installed-Size: ${Math.ceil(bytes / 1_024)}
-Depends: libc6 (>= 2.28), libstdc++6, libgcc-s1, passwd, procps
+Depends: libc6 (>= 2.28), libstdc++6, libgcc-s1, libatomic1, passwd, procps
 Suggests: curl, openssh-client
 Section: net
 Priority: optional

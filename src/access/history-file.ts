@@ -4,7 +4,6 @@
  * that needs more signatures. Both survive a shell's redirection and a change of line endings.
  * @module
  */
-import { toBase64 } from '../base/base64.ts';
 import type { ClusterId } from '../base/brands.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { pastedLines, pastedValue } from '../base/pasted.ts';
@@ -18,7 +17,7 @@ const CHANGE = 'bzzz-access-change1';
 const END = 'end';
 
 const format = (header: string, lists: readonly SignedList[]): string =>
-  [header, ...lists.map((list) => toBase64(encodeSignedList(list))), END, ''].join('\n');
+  [header, ...lists.map((list) => encodeSignedList(list).toBase64()), END, ''].join('\n');
 
 export const formatHistory = (lists: readonly SignedList[]): string => format(HISTORY, lists);
 export const formatChange = (list: SignedList): string => format(CHANGE, [list]);

@@ -400,7 +400,7 @@ export class AuditLog {
     await Promise.resolve();
     this.#isUrgent = false;
     try {
-      for (let left = this.#queued.length; left > 0; ) {
+      for (let left = this.#queued.length; left > 0;) {
         const rows = this.#queued.slice(0, Math.min(left, BATCH_SIZE));
         await this.#deps.kv.batch(rows);
         this.#queued.splice(0, rows.length);

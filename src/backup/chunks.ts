@@ -132,7 +132,7 @@ export async function* rechunk(
   let chunk = new Uint8Array(size);
   let filled = 0;
   for await (const part of source) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       // Hold back a full chunk until more data arrives, because it may be the last.
       if (filled === size) {
         yield { bytes: chunk, last: false };

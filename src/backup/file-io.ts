@@ -99,7 +99,7 @@ export function heldFile(path: string): { readonly source: BackupSource } & Asyn
     async *source() {
       file ??= await open(path, 'r');
       const buffer = new Uint8Array(READ_BYTES);
-      for (let position = 0; ; ) {
+      for (let position = 0; ;) {
         const { bytesRead } = await file.read({ buffer, position });
         if (bytesRead === 0) return;
         position += bytesRead;

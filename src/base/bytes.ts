@@ -11,7 +11,7 @@ const utf8 = new TextEncoder();
 const BASE32_ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';
 
 /** Encodes bytes as lower-case hex. */
-export const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+export const toHex = (bytes: Uint8Array): string => bytes.toHex();
 
 /** Decodes hex in either case. Returns undefined for an odd length or an invalid digit. */
 export function fromHex(text: string): Uint8Array | undefined {
@@ -48,19 +48,12 @@ export const utf8Bytes = (text: string): Uint8Array => utf8.encode(text);
 export const varintBytes = (n: number): Uint8Array =>
   varint.encodeTo(n, new Uint8Array(varint.encodingLength(n)));
 
-/** The client package supports Node 20.11, which lacks `crypto.hash`. */
-const hashOnce: (name: string, data: Uint8Array | string, encoding: 'binary' | 'hex') => string = (
-  name,
-  data,
-  encoding,
-) => crypto.hash?.(name, data, encoding) ?? crypto.createHash(name).update(data).digest(encoding);
-
 /** A string is hashed as UTF-8. */
 export const sha256 = (data: Uint8Array | string): Uint8Array =>
-  fromBinary(hashOnce('sha256', data, 'binary'));
+  fromBinary(crypto.hash('sha256', data, 'binary'));
 
 export const sha512 = (bytes: Uint8Array): Uint8Array<ArrayBuffer> =>
-  fromBinary(hashOnce('sha512', bytes, 'binary'));
+  fromBinary(crypto.hash('sha512', bytes, 'binary'));
 
 /** A digest is cheaper to receive as a string than as a `Buffer`, which is outside V8's heap. */
 function fromBinary(text: string): Uint8Array<ArrayBuffer> {
@@ -98,7 +91,7 @@ function hashParts(parts: readonly HashPart[], encoding: 'binary' | 'hex'): stri
     end = joined.writeUInt32BE(length, end) + length;
   }
   const input = new Uint8Array(joined.buffer, joined.byteOffset, end);
-  const digest = hashOnce('sha256', input, encoding);
+  const digest = crypto.hash('sha256', input, encoding);
   input.fill(0);
   return digest;
 }

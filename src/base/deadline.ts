@@ -2,7 +2,6 @@
  * Timeouts as abort signals. They use the injected clock, so that tests can control them.
  * @module
  */
-import { setMaxListeners } from 'node:events';
 import { BzzzError } from './errors.ts';
 import type { Clock } from './ports.ts';
 
@@ -16,8 +15,6 @@ export function deadline(
   outer?: AbortSignal,
 ): { readonly signal: AbortSignal; abort(): void; end(): void } {
   const controller = new AbortController();
-  // Each stream of a DHT query adds a listener, and Node would warn about more than ten.
-  setMaxListeners(0, controller.signal);
   const abort = (): void => controller.abort(new BzzzError('TIMEOUT', 'operation timed out'));
   const cancel = clock.after(ms, abort);
   if (outer?.aborted) abort();

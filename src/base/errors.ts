@@ -103,8 +103,8 @@ export const ERRORS = {
     'check the settings notify.url, notify.format and notify.proxy',
   ]),
   UNSUPPORTED_RUNTIME: kind(1, 500, [
-    'bzzz is not running on its bundled version of Node.js',
-    'run `npm ci` in the source directory, or install the bzzz package',
+    'a program that this command needs is not installed',
+    'install the program, and repeat the command',
   ]),
   // Exit code 2: invalid usage or input
   BAD_USAGE: kind(2, 400, [

@@ -6,7 +6,6 @@
  * minimum rate, but the credit never exceeds `idleMs`.
  * @module
  */
-import { setMaxListeners } from 'node:events';
 import { BzzzError } from './errors.ts';
 import type { Clock } from './ports.ts';
 import { sizeText } from './size-text.ts';
@@ -32,7 +31,6 @@ export function progressDeadline(
   outer?: AbortSignal,
 ): ProgressDeadline {
   const controller = new AbortController();
-  setMaxListeners(0, controller.signal);
   let expiresAt = clock.now() + idleMs;
   /** The period since the credit was last full. The error describes it. */
   let slow = { since: clock.now(), bytes: 0 };

@@ -4,7 +4,7 @@
  * for every file, so this is a separate program that loads none of the commands.
  * @module
  */
-import * as nodeModule from 'node:module';
+import { flushCompileCache } from 'node:module';
 import { errorLine } from '../base/error-line.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { PluginChannel } from '../frontends/age-plugin/channel.ts';
@@ -17,10 +17,8 @@ import { visible } from './terminal/text.ts';
 const CALL_MS = APPROVAL_MS + 5_000;
 
 function send(text: string): void {
-  // age ends the plugin with SIGINT, so Node never saves the compile cache at exit. Node 20 has no
-  // such cache.
-  const cache: object & { flushCompileCache?: () => void } = nodeModule;
-  cache.flushCompileCache?.();
+  // age ends the plugin with SIGINT, so Node never saves the compile cache at exit.
+  flushCompileCache();
   process.stdout.write(text);
 }
 

@@ -18,7 +18,7 @@ import {
   type HostChoice,
   type RunCall,
 } from './dispatcher.ts';
-import { fromBase64, toHex } from './hex.ts';
+import { toHex } from './hex.ts';
 import type { Host } from './host.ts';
 import { allKeys } from './key-pages.ts';
 import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests.ts';
@@ -207,7 +207,7 @@ export class Client implements Connector {
     options: EncryptionOptions = {},
   ): Promise<Uint8Array> {
     const result = await this.call('POST /v1/decrypt', decryptInput(key, ciphertext, options));
-    return fromBase64(result.plaintext);
+    return Uint8Array.fromBase64(result.plaintext);
   }
 
   leader(options: CallOptions = {}): Promise<Leader> {

@@ -29,7 +29,7 @@ export async function* allKeys(
       hint: `specify an integer between 1 and ${MAX_PAGE_NAMES}`,
     });
   }
-  for (let cursor = after; ; ) {
+  for (let cursor = after; ;) {
     const query = { prefix, after: cursor, limit };
     const keys = pageOf(await client.call('GET /v1/keys', { query, signal, timeoutMs }), query);
     const names = new Set(keys.map(({ name }) => name));

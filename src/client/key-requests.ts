@@ -4,7 +4,7 @@
  */
 import { BzzzError } from '../base/errors.ts';
 import { bytesOf } from './arguments.ts';
-import { base64, toHex } from './hex.ts';
+import { toHex } from './hex.ts';
 import { GRACE_MS } from './signatures.ts';
 import type { EncryptionOptions, RouteInput, VerifyOptions } from './types.ts';
 
@@ -27,7 +27,7 @@ export function verifyInput(
 ): RouteInput<'POST /v1/keys/{name}/verify'> {
   const hex = typeof signature === 'string' ? signature : toHex(bytesOf('signature', signature));
   const body = {
-    message: base64(bytesOf('message', message)),
+    message: bytesOf('message', message).toBase64(),
     encoding: 'base64',
     // A malformed signature is invalid, but the daemon still reports a wrong key or option.
     signature: SIGNATURE.exec(hex)?.[1] ?? '00',
@@ -39,7 +39,9 @@ function contextOf(options: EncryptionOptions): { label?: string; associatedData
   const { label, associatedData } = options;
   return {
     ...(label && { label }),
-    ...(associatedData && { associatedData: base64(bytesOf('associated data', associatedData)) }),
+    ...(associatedData && {
+      associatedData: bytesOf('associated data', associatedData).toBase64(),
+    }),
   };
 }
 
@@ -49,7 +51,7 @@ export function encryptInput(
   options: EncryptionOptions,
 ): RouteInput<'POST /v1/keys/{name}/encrypt'> {
   const { signal, timeoutMs } = options;
-  const body = { plaintext: base64(bytesOf('plaintext', plaintext)), ...contextOf(options) };
+  const body = { plaintext: bytesOf('plaintext', plaintext).toBase64(), ...contextOf(options) };
   return { path: keyPath(name), body, signal, timeoutMs };
 }
 
@@ -59,7 +61,8 @@ export function decryptInput(
   options: EncryptionOptions,
 ): RouteInput<'POST /v1/decrypt'> {
   const { signal, timeoutMs } = options;
-  const ciphertext = typeof data === 'string' ? data.trim() : base64(bytesOf('ciphertext', data));
+  const ciphertext =
+    typeof data === 'string' ? data.trim() : bytesOf('ciphertext', data).toBase64();
   const body = {
     key: keyPath(key).name,
     ciphertext,

@@ -7,14 +7,7 @@ import type { HostRequest } from './host.ts';
 import { type CallKind, isKeyOperation } from './retry-policy.ts';
 
 export type Lane =
-  | 'key'
-  | 'write'
-  | 'read'
-  | 'consistent'
-  | 'other'
-  | 'upload'
-  | 'download'
-  | 'stream';
+  'key' | 'write' | 'read' | 'consistent' | 'other' | 'upload' | 'download' | 'stream';
 
 /**
  * The most calls in flight on one host, each of which needs a connection. Their sum is below the 256

@@ -19,7 +19,7 @@ import type { Clock } from '../base/ports.ts';
 import { BoundedQueue } from '../base/queue.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf, base32 } from './agents.ts';
-import { fromBase64, fromHex, toHex } from './hex.ts';
+import { fromHex, toHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import type { SeenVersion } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
@@ -60,7 +60,9 @@ const resultAddress = (requestId: string): string =>
   `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`;
 
 const decodeMessage = (text: string, encoding: string | undefined): Uint8Array =>
-  encoding === 'utf8' ? utf8.encode(text) : (encoding === 'base64' ? fromBase64 : fromHex)(text);
+  encoding === 'utf8'
+    ? utf8.encode(text)
+    : (encoding === 'base64' ? Uint8Array.fromBase64 : fromHex)(text);
 
 const notFound = (what: string): BzzzError =>
   new BzzzError('NOT_FOUND', `nothing is stored at ${what}`, {

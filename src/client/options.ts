@@ -220,7 +220,7 @@ function checkRouteInput(route: string, input: unknown): void {
 }
 
 function checkCall(method: keyof Connector, args: readonly unknown[]): void {
-  const [before, rules]: readonly [readonly Argument[], AnyRules?] = METHODS[method];
+  const [before, rules]: readonly [readonly Argument[], (AnyRules | undefined)?] = METHODS[method];
   for (const [i, [name, rule]] of before.entries())
     checkValue(method, `the ${name}`, rule, args[i]);
   const options = args[before.length];

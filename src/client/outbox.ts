@@ -307,7 +307,7 @@ export class Outbox {
   /** Reloads the list from the store, to pick up other programs' changes. */
   async #reload(): Promise<void> {
     const listed = new Map<string, QueuedWrite>();
-    for (let mark = -1; mark !== this.#changes; ) {
+    for (let mark = -1; mark !== this.#changes;) {
       mark = this.#changes;
       listed.clear();
       for (const write of await this.#deps.store.list()) listed.set(write.id, write);

@@ -72,7 +72,7 @@ export async function lookUpKey(
 ): Promise<PinnedKey> {
   const running = lookups.get(login) ?? new SingleFlight<string, PinnedKey>();
   lookups.set(login, running);
-  for (let isOwn = false; ; ) {
+  for (let isOwn = false; ;) {
     try {
       const mode = [options.mayFallBack, options.isUse].map(Boolean);
       return await running.run(`${mode} ${name}`, () => {

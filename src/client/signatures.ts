@@ -9,7 +9,7 @@ import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError } from '../base/errors.ts';
 import { OPERATION_HEADER, OPERATION_ID } from '../base/token-text.ts';
 import type { Call, HostChoice, RunCall } from './dispatcher.ts';
-import { base64, toHex } from './hex.ts';
+import { toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
 import { queryText, readJson } from './responses.ts';
 import type { Signature, SignOptions } from './types.ts';
@@ -54,7 +54,7 @@ export class Signatures {
  */
 async function cacheKey(prefix: string, message: Uint8Array): Promise<string | undefined> {
   const hash = await globalThis.crypto?.subtle?.digest('SHA-256', new Uint8Array(message));
-  return hash && `${prefix} ${base64(new Uint8Array(hash))}`;
+  return hash && `${prefix} ${(new Uint8Array(hash)).toBase64()}`;
 }
 
 const newOperationId = (): string => toHex(crypto.getRandomValues(new Uint8Array(16)));
@@ -70,8 +70,8 @@ function signCall(
   const isJson = (share ?? shown) !== undefined;
   const json = {
     key,
-    message: isJson ? base64(message) : '',
-    shown: shown && base64(shown),
+    message: isJson ? message.toBase64() : '',
+    shown: shown?.toBase64(),
     encoding: 'base64',
     fresh,
     share,

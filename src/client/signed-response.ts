@@ -7,7 +7,7 @@
 import { BzzzError } from '../base/errors.ts';
 import { isEcdsaSuite } from '../threshold/suite-names.ts';
 import { badArgument, bytesOf } from './arguments.ts';
-import { fromBase64, fromHex, toHex } from './hex.ts';
+import { fromHex, toHex } from './hex.ts';
 import type { Hash, Signature, SignOptions } from './types.ts';
 
 export interface SignRequest extends Pick<SignOptions, 'hash' | 'path' | 'fresh' | 'publicKey'> {
@@ -57,7 +57,8 @@ function decodeMessage({ message = '', encoding = 'hex' }: Fields): Uint8Array {
   if (encoding === 'utf8') return new TextEncoder().encode(text);
   if (encoding === 'hex' && isHex(text)) return fromHex(text);
   try {
-    if (encoding === 'base64') return fromBase64(text.replaceAll('-', '+').replaceAll('_', '/'));
+    if (encoding === 'base64')
+      return Uint8Array.fromBase64(text.replaceAll('-', '+').replaceAll('_', '/'));
   } catch {
     // The error below names the field.
   }

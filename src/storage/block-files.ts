@@ -69,7 +69,7 @@ export function blockFiles(
     read: onDisk(async (id, at, into) => {
       await using file = await open(pathOf(id), 'r').catch(ignoreMissing);
       if (file === undefined) return undefined;
-      for (let done = 0; done < into.length; ) {
+      for (let done = 0; done < into.length;) {
         const part = await file.read(into, done, into.length - done, at + done);
         if (part.bytesRead === 0) return false;
         done += part.bytesRead;

@@ -118,7 +118,7 @@ async function isHeldByAncestor(file: FileHandle): Promise<boolean> {
   const { ino } = await file.stat({ bigint: true });
   const held = new RegExp(`^\\d+: FLOCK +ADVISORY +WRITE +(\\d+) \\w+:\\w+:${ino} `, 'm');
   const holder = Number(held.exec(await read('/proc/locks'))?.[1]);
-  for (let pid = process.ppid; pid > 0; ) {
+  for (let pid = process.ppid; pid > 0;) {
     if (pid === holder) return true;
     pid = Number(/^PPid:\s+(\d+)/m.exec(await read(`/proc/${pid}/status`))?.[1]);
   }

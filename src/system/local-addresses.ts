@@ -20,7 +20,7 @@ function readTable(name: Table): string {
   try {
     fd = openSync(`/proc/self/net/${name}`, 'r');
     const buffer = Buffer.allocUnsafe(TABLE_BYTES);
-    for (let length = 0; ; ) {
+    for (let length = 0; ;) {
       const count = readSync(fd, buffer, length, TABLE_BYTES - length, null);
       if (count === 0) return buffer.toString('utf8', 0, length);
       length += count;

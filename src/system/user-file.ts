@@ -428,7 +428,7 @@ const fileSource = async (file: FileHandle): Promise<Source> => ({
 /** Writes the part past the old end first, so that a full disk shows before any old byte is lost. */
 async function overwriteInPlace(file: FileHandle, source: Source): Promise<void> {
   const copy = async (from: Source, start: number, end: number): Promise<void> => {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const bytes = await from.read(at, Math.min(CHUNK_BYTES, end - at));
       if (bytes.length === 0) throw new BzzzError('DISK_FAILED', 'a temporary file was truncated');
       at += (await file.write(bytes, 0, bytes.length, at)).bytesWritten;
@@ -457,7 +457,7 @@ const writeFrom = promisify(write);
 /** Writes at the descriptor's position, and waits while a non-blocking pipe is full. */
 async function pour(content: Content, fd: number): Promise<void> {
   const writePart: Write = async (part) => {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       try {
         at += (await writeFrom(fd, part, at)).bytesWritten;
       } catch (thrown) {

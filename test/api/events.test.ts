@@ -1,5 +1,5 @@
 /** Server-sent events arrive in order and without duplicates, and every loss is reported. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { BoundedQueue } from '../../src/base/queue.ts';
@@ -289,13 +289,13 @@ describe('event framing', () => {
     expect(text).toContain('{"missed":7}');
   });
 
-  it('gives a resuming client each event once, or reports how many it lost', () => {
+  it('gives a resuming client each event once, or reports how many it lost', async () => {
     const step = fc.oneof(
       fc.record({ emit: fc.integer({ min: 0, max: 3_000 }) }),
       fc.record({ read: fc.integer({ min: 0, max: 3_000 }) }),
       fc.constant({ back: true }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const log = new EventLog(systemClock);
         const client = new Client(log);

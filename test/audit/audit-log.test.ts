@@ -400,7 +400,7 @@ describe('a query', () => {
     const created = await reader.page({ action: 'key.create', limit: 4 });
     expect(created.rows.map(({ details }) => details?.i)).toEqual([300, 400, 500, 600]);
     const seen: number[] = [];
-    for (let after = 0; ; ) {
+    for (let after = 0; ;) {
       const { rows, next } = await reader.page({ after, limit: 90, action: 'key.' });
       if (rows.length === 0) break;
       seen.push(...rows.map(({ seq }) => seq));

@@ -3,7 +3,6 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { encodeSignedList, type SignedList } from '../../src/access/list.ts';
 import { signStatement } from '../../src/access/statements.ts';
-import { toBase64 } from '../../src/base/base64.ts';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
 import { loginKeyOf } from '../access/support.ts';
 
@@ -14,7 +13,7 @@ export interface ApiHost {
   readonly port: number;
 }
 
-export const listBody = (list: SignedList) => ({ list: toBase64(encodeSignedList(list)) });
+export const listBody = (list: SignedList) => ({ list: encodeSignedList(list).toBase64() });
 
 export function clientOf({ port }: Pick<ApiHost, 'port'>, token?: string) {
   /** @param route such as `GET /v1/keys`. */
@@ -44,7 +43,7 @@ export function tryLogIn(host: ApiHost, name: string) {
   const body = { peerId: host.peerId as PeerId, pin: host.pin, expires: Date.now() + 300_000 };
   const key = loginKeyOf(name, Date.now(), host.clusterId as ClusterId);
   return clientOf(host).call('POST /v1/login', {
-    login: toBase64(signStatement('login', body, key)),
+    login: signStatement('login', body, key).toBase64(),
   });
 }
 

@@ -6,7 +6,6 @@ import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { nextList, type SignedList } from '../../src/access/list.ts';
 import { signStatement } from '../../src/access/statements.ts';
 import type { User } from '../../src/access/types.ts';
-import { toBase64 } from '../../src/base/base64.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
@@ -304,7 +303,7 @@ describe('a prefix', () => {
     const options = JSON.stringify({ name: key });
     const body = { options, via: world.target.peerId, expires: Date.now() + 60_000 };
     const loginKey = loginKeyOf(name, Date.now(), list.list.clusterId);
-    const evidence = toBase64(signStatement('creation', body, loginKey));
+    const evidence = signStatement('creation', body, loginKey).toBase64();
     return (await as(name)).call('POST /v1/owned-keys', { name: key, evidence });
   }
 

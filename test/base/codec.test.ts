@@ -1,5 +1,5 @@
 /** Tests the DAG-CBOR codec, the byte helpers and forward-compatible message schemas. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { equalBytes, fromHex, taggedHash, toHex, utf8Bytes } from '../../src/base/bytes.ts';
@@ -32,8 +32,8 @@ describe('the DAG-CBOR codec', () => {
     expect(() => decode('x', z.strictObject({ v: z.literal(1) }), loose, 100)).toThrow(badMessage);
   });
 
-  it('throws BAD_MESSAGE, and no other error, for arbitrary bytes', () => {
-    fc.assert(
+  it('throws BAD_MESSAGE, and no other error, for arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(() => decode('x', schema, bytes, 1_000)).toThrow(badMessage);
       }),
@@ -82,8 +82,8 @@ describe('byte helpers', () => {
     expect(hash('a', '')).not.toBe(hash('a'));
   });
 
-  it('round-trip hex, and reject invalid hex', () => {
-    fc.assert(
+  it('round-trip hex, and reject invalid hex', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) =>
         equalBytes(fromHex(toHex(bytes)) ?? Uint8Array.of(1), bytes),
       ),

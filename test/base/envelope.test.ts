@@ -1,6 +1,6 @@
 /** Tests signed envelopes, including interoperability with js-libp2p. */
 import { RecordEnvelope } from '@libp2p/peer-record';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { createSigner, openEnvelope } from '../../src/base/envelope.ts';
@@ -43,7 +43,7 @@ describe('signed envelope (libp2p RFC 0002)', () => {
 
   it('is rejected with BAD_MESSAGE if any byte changes, as are random bytes', async () => {
     const sealed = (await testSigner('a')).seal('d', payload);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(sealed.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
         const bad = new Uint8Array(sealed);
         bad[at] = (bad[at] ?? 0) ^ flip;
@@ -52,7 +52,7 @@ describe('signed envelope (libp2p RFC 0002)', () => {
         );
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(() => openEnvelope('d', bytes)).toThrow(
           expect.objectContaining({ code: 'BAD_MESSAGE' }),

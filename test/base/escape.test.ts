@@ -1,5 +1,5 @@
 /** Tests the escaping of untrusted text for display. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { escapeText, quoted, quoteIfOdd, toAscii } from '../../src/base/escape.ts';
 
@@ -15,11 +15,11 @@ it.each([
   expect(quoteIfOdd(text)).toBe(shown);
 });
 
-it('a quoted string is printable ASCII and can be read back', () => {
+it('a quoted string is printable ASCII and can be read back', async () => {
   const text = fc
     .array(fc.integer({ min: 0, max: 0xd7ff }))
     .map((all) => String.fromCharCode(...all));
-  fc.assert(
+  await fc.assert(
     fc.property(text, (one) => {
       expect(quoted(one)).toMatch(/^[ -~]+$/);
       expect(JSON.parse(quoted(one))).toBe(one);

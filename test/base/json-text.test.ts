@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { API_BUDGETS } from '../../src/base/budgets.ts';
 import { jsonSyntaxError, parseJsonText } from '../../src/base/json-text.ts';
@@ -31,7 +31,7 @@ test('the error names the input and does not quote it', () => {
   );
 });
 
-test('finds an error exactly if JSON.parse does', () => {
+test('finds an error exactly if JSON.parse does', async () => {
   const isJson = (text: string): boolean => {
     try {
       JSON.parse(text);
@@ -41,7 +41,7 @@ test('finds an error exactly if JSON.parse does', () => {
     }
   };
   const edits = fc.constantFrom('', ...'{}[]",:\\ 0-.eu\n');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json(), fc.nat(), fc.nat(1), edits, (json, place, removed, added) => {
       const at = place % (json.length + 1);
       const text = json.slice(0, at) + added + json.slice(at + removed);

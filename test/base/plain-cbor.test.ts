@@ -1,6 +1,6 @@
 /** Compares the codec's fast path with the DAG-CBOR library, on seeded values and damaged bytes. */
 import * as dagCbor from '@ipld/dag-cbor';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CID } from 'multiformats/cid';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -66,8 +66,8 @@ function expectSameVerdict(bytes: Uint8Array): void {
 const unknown = z.unknown();
 
 describe('the fast path of the codec', () => {
-  it('handles every plain value itself', () => {
-    fc.assert(
+  it('handles every plain value itself', async () => {
+    await fc.assert(
       fc.property(plain, (value) => {
         const bytes = dagCbor.encode(value);
         expect(writePlain(value)).toEqual(new Uint8Array(bytes));
@@ -77,8 +77,8 @@ describe('the fast path of the codec', () => {
     );
   });
 
-  it('encodes and decodes any value as the library does', () => {
-    fc.assert(
+  it('encodes and decodes any value as the library does', async () => {
+    await fc.assert(
       fc.property(any, (value) => {
         const expected = orRejected(() => toHex(dagCbor.encode(value)));
         expect(orRejected(() => toHex(encode(value)))).toBe(expected);
@@ -88,9 +88,9 @@ describe('the fast path of the codec', () => {
     );
   });
 
-  it('accepts the same damaged encodings as the library', () => {
+  it('accepts the same damaged encodings as the library', async () => {
     const edit = fc.tuple(fc.nat(), fc.nat(2), fc.uint8Array({ maxLength: 2 }));
-    fc.assert(
+    await fc.assert(
       fc.property(plain, fc.array(edit, { minLength: 4, maxLength: 4 }), (value, edits) => {
         for (const [at, removed, inserted] of edits) {
           const bytes = [...encode(value)];
@@ -142,7 +142,7 @@ describe('the fast path of the codec', () => {
 });
 
 describe('a schema that is used often', () => {
-  it('gives the same values and errors after it has been compiled', () => {
+  it('gives the same values and errors after it has been compiled', async () => {
     const create = () =>
       z.discriminatedUnion('a', [
         wireObject({ a: z.literal(0), b: field.bytes(1), aa: field.uint.exactOptional() }),
@@ -165,7 +165,7 @@ describe('a schema that is used often', () => {
         return String(error);
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(value.map(encode), (bytes) => {
         expect(outcome(busy, bytes)).toStrictEqual(outcome(create(), bytes));
       }),

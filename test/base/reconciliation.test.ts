@@ -1,5 +1,5 @@
 /** Properties of range digests, on random pairs of sets. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { sha256, toHex } from '../../src/base/bytes.ts';
 import { decode, encode } from '../../src/base/codec.ts';
@@ -36,29 +36,29 @@ describe.each([
     new Map([...Map.groupBy(ids, rangeOf)].map(([range, group]) => [range, digestOf(group)]));
   const rootOf = (ids: readonly string[]): string => toHex(rootHash('test', digestsOf(ids)));
 
-  it('differ in exactly the ranges in which the sets differ', () => {
+  it('differ in exactly the ranges in which the sets differ', async () => {
     const property = fc.property(sets, sets, sets, (common, left, right) => {
       const [a, b] = [new Set([...common, ...left]), new Set([...common, ...right])];
       const expected = new Set([...a, ...b].filter((id) => a.has(id) !== b.has(id)).map(rangeOf));
       expect(new Set(differingRanges(digestsOf([...a]), digestsOf([...b])))).toEqual(expected);
       expect(rootOf([...a]) === rootOf([...b])).toBe(expected.size === 0);
     });
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 
-  it('do not depend on the order of arrival', () => {
+  it('do not depend on the order of arrival', async () => {
     const property = fc.property(sets, (ids) => rootOf(ids) === rootOf(ids.toReversed()));
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 
-  it('survive the wire and the disk', () => {
+  it('survive the wire and the disk', async () => {
     const property = fc.property(sets, (ids) => {
       const digests = digestsOf(ids);
       const rows = decode('digests', digestsSchema, encode(digestsToWire(digests)), 16_384);
       expect(digestsFromWire(rows)).toEqual(digests);
       expect(decodeDigest(encodeDigest(digestOf(ids)))).toEqual(digestOf(ids));
     });
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 });
 

@@ -1,5 +1,5 @@
 /** Tests backend selection: its commands and the gradual rollout by key. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -92,8 +92,8 @@ describe('the backend switch', () => {
     expect([bucketOf('i/0'), bucketOf('i/1'), bucketOf('')]).toEqual([83, 56, 10]);
   });
 
-  it('moves no key away from the backend when the percentage grows', () => {
-    fc.assert(
+  it('moves no key away from the backend when the percentage grows', async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.nat(100), fc.nat(100), (key, a, b) => {
         const [less, more] = [Math.min(a, b), Math.max(a, b)].map((percent) =>
           initialState({ backend: 'hybrid', percent }),
@@ -105,8 +105,8 @@ describe('the backend switch', () => {
     );
   });
 
-  it('undoes any sequence of commands step by step', () => {
-    fc.assert(
+  it('undoes any sequence of commands step by step', async () => {
+    await fc.assert(
       fc.property(choice, fc.array(command, { maxLength: 30 }), (first, commands) => {
         // The model is a stack of the choices, limited like the history.
         let state = initialState(first);

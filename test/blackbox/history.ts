@@ -38,13 +38,7 @@ export interface Session {
 }
 
 type StoredKind =
-  | 'file'
-  | 'large file'
-  | 'purge'
-  | 'key'
-  | 'signature'
-  | 'certificate'
-  | 'revocation';
+  'file' | 'large file' | 'purge' | 'key' | 'signature' | 'certificate' | 'revocation';
 
 /** The input of each kind of operation, and its output on success. Observations have no output. */
 interface Kinds {

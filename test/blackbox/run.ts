@@ -106,7 +106,7 @@ export async function run(options: RunOptions): Promise<{ hasPassed: boolean; co
 
   const end = now() + options.minutes * 60_000;
   let previous: Round | undefined;
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     await timed('fill', () => data.addKeys());
     const number = counts.rounds + 1;
     const from = number % 2 === 1 ? oldBuild : undefined;

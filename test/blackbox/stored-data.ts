@@ -178,7 +178,7 @@ export class StoredData {
       attempts.delete(item);
       recorder.operations.push(...own.operations);
     };
-    for (let progress = now(); waiting.size > 0 && now() < progress + RETRY_MS; ) {
+    for (let progress = now(); waiting.size > 0 && now() < progress + RETRY_MS;) {
       const before = waiting.size;
       const { large = [], small = [] } = Object.groupBy(waiting, ({ what }) =>
         what === 'large file' ? 'large' : 'small',

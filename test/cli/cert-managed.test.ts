@@ -11,7 +11,6 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
@@ -53,7 +52,7 @@ const aged = (days: number, by = ca) =>
 
 function listOf(serials: string[], age = 0, by = ca): string {
   const list = nextList(mergeLists([], key, 0), key, validityFrom(daysAgo(age), 0).from, serials);
-  return toBase64(by.signed(format.listMessage(list)));
+  return by.signed(format.listMessage(list)).toBase64();
 }
 
 function serve(

@@ -7,7 +7,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Call, RouteTable } from '../../src/api/core/operation.ts';
 import { authorityRoutes } from '../../src/api/operations/authorities.ts';
 import { revocationRoutes } from '../../src/api/operations/revocations.ts';
-import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { formatOf } from '../../src/ca/key/format.ts';
@@ -106,7 +105,7 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, 
     },
     claimSuccess(list: Uint8Array) {
       lies.set('POST /v1/ca/:key/revoke', {
-        list: toBase64(list),
+        list: list.toBase64(),
         added: [],
         unknown: [],
         lacking: [],

@@ -73,7 +73,7 @@ function hostNode(name: string, version?: string): string {
 const version = (command: string, host: string) =>
   run(command, ['version'], { env: { PATH: `${host}:/usr/bin:/bin`, HOME: home }, cwd: home });
 
-const RUNS = { code: 0, stderr: '', stdout: expect.stringMatching(/^bzzz \S+ \(node v24\./) };
+const RUNS = { code: 0, stderr: '', stdout: expect.stringMatching(/^bzzz \S+ \(node v26\./) };
 
 describe('with the pinned runtime', () => {
   const old = hostNode('old', 'v20.20.2');
@@ -119,18 +119,18 @@ describe('without the pinned runtime', () => {
     expect(existsSync(encodeURI(home))).toBe(false);
   });
 
-  it.each([['v18.20.8'], ['v22.19.0'], ['v24.6.1'], ['nonsense']])(
+  it.each([['v18.20.8'], ['v24.24.0'], ['v25.9.0'], ['nonsense']])(
     'prints the required Node version in one line if the host has %s',
     async (have) => {
       const { code, stderr, stdout } = await version(command, hostNode(`has-${have}`, have));
       expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
-      expect(stderr).toMatch(/^error: bzzz requires Node 24\.7 or later.*\n$/);
+      expect(stderr).toMatch(/^error: bzzz requires Node 26 or later.*\n$/);
       expect(stderr).toContain(have);
     },
   );
 
   it('accepts later versions', async () => {
-    for (const have of ['v24.7.0', 'v25.0.0', 'v100.1.0']) {
+    for (const have of ['v26.0.0', 'v27.0.0', 'v100.1.0']) {
       expect((await version(command, hostNode(`has-${have}`, have))).stderr).toBe('');
     }
   });
@@ -154,7 +154,7 @@ describe('with a pinned runtime that cannot run, as on musl', () => {
   it('names glibc if that node is too old', async () => {
     const { code, stderr } = await version(command, hostNode('musl-old', 'v20.20.2'));
     expect(code).toBe(1);
-    expect(stderr).toMatch(/^error: bzzz requires Node 24\.7 or later.*glibc.*\n$/);
+    expect(stderr).toMatch(/^error: bzzz requires Node 26 or later.*glibc.*\n$/);
   });
 });
 

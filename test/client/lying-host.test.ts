@@ -10,7 +10,6 @@ import { Readable } from 'node:stream';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { formatLink } from '../../src/access/link.ts';
 import { ROUTES } from '../../src/api/routes.ts';
-import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { savedLoginPath, stateFolder } from '../../src/base/home-shell.ts';
@@ -49,7 +48,7 @@ const chainOf = (signer: typeof ca) => ({ pem: pemChain([signer.root()]) });
 const CHAIN = chainOf(ca);
 const listOf = (signer: typeof ca, serials: string[]) => {
   const content = nextList(mergeLists([], ca.key, Date.now()), ca.key, FROM, serials);
-  return toBase64(signer.signed(ca.format.listMessage(content)));
+  return signer.signed(ca.format.listMessage(content)).toBase64();
 };
 const FROM = Math.floor(Date.now() / 1_000) * 1_000 - 60_000;
 const LIST = listOf(ca, ['0a']);

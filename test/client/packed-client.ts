@@ -1,21 +1,13 @@
 /** Tests of the packed client package in a user's project, through a login on a hardened cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  copyFileSync,
-  globSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { bzzzPath, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
-import { NODES, type NodeVersion, TOOLS } from '../support/runtimes.ts';
+import { TOOLS } from '../support/runtimes.ts';
 
 const PACKAGE = 'node_modules/bzzz-client';
 const MODULES = resolve(import.meta.dirname, '../../node_modules');
@@ -36,25 +28,25 @@ const FILES = {
 const esbuild = (entry: string, file: string, options = ''): string =>
   `"$TOOLS/@esbuild/linux-${process.arch}/bin/esbuild" ${entry} --bundle --platform=node ${options} \
     --log-level=warning --outfile="$OUT/${file}"
-  "$NODE" "$OUT/${file}"`;
+  node "$OUT/${file}"`;
 
 const webpack = (entry: string): string =>
-  `"$NODE" -e 'require(process.env.TOOLS + "/webpack")(
+  `node -e 'require(process.env.TOOLS + "/webpack")(
     { entry: "./${entry}", target: "node", mode: "production", output: { path: process.env.OUT } },
     (error, stats) => { if (error || stats.hasErrors() || stats.hasWarnings()) console.error(error ?? String(stats)); })'
-  "$NODE" "$OUT/main.js"`;
+  node "$OUT/main.js"`;
 
 /** The shell script for each way to run the backend. */
 const CONSUMERS = {
-  import: '"$NODE" app.mjs',
-  require: '"$NODE" app.cjs',
+  import: 'node app.mjs',
+  require: 'node app.cjs',
   esbuild: esbuild('app.mjs', 'app.cjs'),
   'esbuild from CommonJS': esbuild('app.cjs', 'app.cjs', '--minify'),
   'esbuild to an ES module': esbuild('app.mjs', 'app.mjs', '--format=esm'),
   webpack: webpack('app.mjs'),
   'webpack from CommonJS': webpack('app.cjs'),
-  Jest: '"$NODE" "$TOOLS/jest/bin/jest.js" jest.test --runInBand --no-watchman 2>&1',
-  Vitest: `"$NODE" "${VITEST}" run vitest.test --globals 2>&1`,
+  Jest: 'node "$TOOLS/jest/bin/jest.js" jest.test --runInBand --no-watchman 2>&1',
+  Vitest: `node "${VITEST}" run vitest.test --globals 2>&1`,
 };
 type Consumer = keyof typeof CONSUMERS;
 
@@ -66,10 +58,10 @@ let env: NodeJS.ProcessEnv;
 const write = (name: string, text: string): void =>
   writeFileSync(join(project, name), text, { mode: 0o600 });
 
-/** Runs a script in the project. `$NODE` is the runtime, and `client` runs the packed command on it. */
-async function shell(version: NodeVersion, script: string, more = {}) {
-  const client = `client() { "$NODE" ${PACKAGE}/bin/bzzz "$@"; }\n`;
-  const options = { env: { ...env, NODE: NODES[version], ...more }, cwd: project };
+/** Runs a script in the project. `client` runs the packed command. */
+async function shell(script: string, more = {}) {
+  const client = `client() { node ${PACKAGE}/bin/bzzz "$@"; }\n`;
+  const options = { env: { ...env, ...more }, cwd: project };
   const ran = await run('sh', ['-ec', variables + client + script], options);
   expect(ran.code, ran.stdout + ran.stderr).toBe(0);
   return { stdout: ran.stdout.trim(), stderr: ran.stderr.trim() };
@@ -92,15 +84,12 @@ export function usePackedClient(): void {
     dev = spawn(bzzzPath, ['dev', '--hardened'], { env, stdio: ['ignore', 'pipe', 'inherit'] });
     dev.stdout?.on('data', (chunk) => (variables += chunk));
     await until('the variables are printed', () => /CLUSTER=.*\n/.test(variables));
-    await shell(
-      24,
-      `tar xzf ../bzzz-client-*.tgz -C ${PACKAGE} --strip-components=1
+    await shell(`tar xzf ../bzzz-client-*.tgz -C ${PACKAGE} --strip-components=1
       client key create release
       client user edit admin --add write:docs/ --add read --add sign:release
       client user add shop --may keys:shop-,read,write --out shop.login
       client --token-file shop.login key create shop-wallet --suite ecdsa-secp256k1
-      client --token-file shop.login key create shop-secrets --suite tdh2`,
-    );
+      client --token-file shop.login key create shop-secrets --suite tdh2`);
   }, 240_000);
   afterAll(async () => {
     if (dev?.kill('SIGTERM')) await once(dev, 'close');
@@ -108,11 +97,11 @@ export function usePackedClient(): void {
   });
 }
 
-export function testBackend(version: NodeVersion, consumers: readonly Consumer[]): void {
-  it.each(consumers)(`runs a backend on Node ${version} with %s`, async (consumer) => {
+export function testBackend(consumers: readonly Consumer[]): void {
+  it.each(consumers)(`runs a backend with %s`, async (consumer) => {
     const OUT = mkdtempSync(join(home, 'out-'));
     const settings = 'export BZZZ_TOKEN_FILE=shop.login BZZZ_CONFIG=config.yaml\n';
-    const { stdout, stderr } = await shell(version, settings + CONSUMERS[consumer], {
+    const { stdout, stderr } = await shell(settings + CONSUMERS[consumer], {
       OUT,
       NOBODY_URL: `http://127.0.0.1:${await freePort()}`,
     });
@@ -131,61 +120,17 @@ export function testBackend(version: NodeVersion, consumers: readonly Consumer[]
   });
 }
 
-export function testCommands(version: NodeVersion): void {
-  const output = async (script: string): Promise<string> => (await shell(version, script)).stdout;
+export function testCommands(): void {
+  const output = async (script: string): Promise<string> => (await shell(script)).stdout;
 
-  // The type check covers only this project's code.
-  it(`bundles no library that uses a global or static method that Node ${version} lacks`, async () => {
-    // Lists them at the exit, when the polyfills are in place.
-    write(
-      'globals.cjs',
-      `process.on('exit', () => {
-        for (const name of Object.getOwnPropertyNames(globalThis).filter((one) => /^[A-Z]|^process$/.test(one)))
-          console.log(['new ' + name, ...Object.getOwnPropertyNames(globalThis[name] ?? {}).map((key) => name + '.' + key)].join('\\n'));
-      });`,
-    );
-    const namesOn = async (on: NodeVersion, args: string) =>
-      (await shell(on, `"$NODE" --no-warnings --require ./globals.cjs ${args}`)).stdout.split('\n');
-    const newest = await namesOn(24, '-e 0');
-    async function missing(args: string, pattern: string): Promise<readonly string[]> {
-      const files = globSync(join(project, PACKAGE, pattern));
-      const code = files.map((file) => readFileSync(file, 'utf8')).join('\n');
-      const used = new Set(code.match(/\bnew [A-Z]\w*|\b(?:[A-Z]\w*|process)\.\w+/g));
-      expect(used).toContain('Promise.all');
-      const present = new Set(await namesOn(version, args));
-      // Libraries check for the first three. The last is in Hono's WebSocket server, which never runs.
-      const harmless = [
-        'Uint8Array.fromBase64',
-        'Uint8Array.fromHex',
-        'URL.parse',
-        'new CloseEvent',
-      ];
-      return newest.filter((one) => used.has(one) && !present.has(one) && !harmless.includes(one));
-    }
-    expect(newest).toContain('Array.fromAsync');
-    expect(await missing(`${PACKAGE}/bin/bzzz --version`, 'dist/{*,age-plugin/*}.js')).toEqual([]);
-    expect(await missing('-e 0', 'dist/client/node*.js')).toEqual([]);
-  });
-
-  it(`loads each part of the library before libsodium is ready, on Node ${version}`, async () => {
+  it(`loads each part of the library before libsodium is ready`, async () => {
     const parts = globSync(join(project, PACKAGE, 'dist/client/node-*.cjs'));
     expect(parts.length).toBeGreaterThan(20);
     write('parts.cjs', `for (const part of ${JSON.stringify(parts)}) require(part);`);
-    expect(await output('"$NODE" parts.cjs')).toBe('');
+    expect(await output('node parts.cjs')).toBe('');
   });
 
-  it(`keeps a timeout through a garbage collection on Node ${version}`, async () => {
-    write(
-      'collect.mjs',
-      `import './${PACKAGE}/dist/polyfills.js';
-      const signal = AbortSignal.any([AbortSignal.timeout(200)]);
-      setTimeout(gc);
-      setTimeout(() => console.log(signal.aborted), 400);`,
-    );
-    expect(await output('"$NODE" --expose-gc collect.mjs')).toBe('true');
-  });
-
-  it(`transfers directories, and merges an edit, on Node ${version}`, async () => {
+  it(`transfers directories, and merges an edit`, async () => {
     // Another write arrives while the editor is open.
     write('editor', `sed 's/^5$/five/' "$1" | bzzz put docs/small - >&2; sed -i 's/^1$/one/' "$1"`);
     const script = `mkdir -p tree/sub; seq 40000 > tree/sub/large; seq 5 > tree/small
@@ -197,7 +142,7 @@ export function testCommands(version: NodeVersion): void {
     expect(await output(script)).toBe('one\n2\n3\n4\nfive');
   });
 
-  it(`saves a snapshot, and unlocks a host, on Node ${version}`, async () => {
+  it(`saves a snapshot, and unlocks a host`, async () => {
     const script = `HOST="--data-dir $TEMPORARY_BZZZ_CLUSTER/node1"
     client $HOST snapshot save saved.snapshot >&2
     test -s saved.snapshot
@@ -205,11 +150,11 @@ export function testCommands(version: NodeVersion): void {
     expect(await output(script)).toContain('unlocked until');
   });
 
-  it(`signs, and serves the web UI, on Node ${version}`, async () => {
+  it(`signs, and serves the web UI`, async () => {
     const script = `client sign release --message hello --out hello.sig >&2
     wc -c < hello.sig
     mkfifo link
-    "$NODE" ${PACKAGE}/bin/bzzz ui --no-open -q > link &
+    node ${PACKAGE}/bin/bzzz ui --no-open -q > link &
     trap "kill $!" EXIT
     read -r LINK < link
     node -e 'fetch(new URL("/", process.argv[1])).then(({ status }) => console.log(status))' "$LINK"`;
@@ -218,16 +163,16 @@ export function testCommands(version: NodeVersion): void {
 }
 
 /** Runs a script in a copy of the project that also has the wallets' libraries. */
-function withPeers(version: NodeVersion, script: string) {
+function withPeers(script: string) {
   const prepare = `cp -rl . "$OUT"; cd "$OUT"; mkdir node_modules/@solana
     for name in viem bitcoinjs-lib @solana/kit; do ln -s "$MODULES/$name" node_modules/$name; done\n`;
   const OUT = mkdtempSync(join(home, 'peers-'));
-  return shell(version, prepare + script, { OUT, MODULES });
+  return shell(prepare + script, { OUT, MODULES });
 }
 
-export function testAdapters(version: NodeVersion): void {
+export function testAdapters(): void {
   it.each(['import', 'require'])(
-    `has wallet adapters with the library's error class, for %s on Node ${version}`,
+    `has wallet adapters with the library's error class, for %s`,
     async (load) => {
       write(
         'adapters.cjs',
@@ -245,7 +190,7 @@ export function testAdapters(version: NodeVersion): void {
         await bzzz.close();
       })();`,
       );
-      const { stdout } = await withPeers(version, '"$NODE" adapters.cjs');
+      const { stdout } = await withPeers('node adapters.cjs');
       expect(stdout.split('\n')).toEqual(Array(5).fill('true'));
     },
   );
@@ -264,12 +209,10 @@ export function testBrowserAdapters(): void {
       console.log(deriveAddress('ethereum', key, path), (await viemAccount({}, key, { path })).address);
       for (const create of [solanaSigner, taprootSigner]) await create({}, key, { path }).catch(({ code }) => console.log(code));`,
     );
-    const { stdout } = await withPeers(
-      24,
-      `client --token-file shop.login key export shop-wallet --format ethereum --path m/0/7
+    const { stdout } =
+      await withPeers(`client --token-file shop.login key export shop-wallet --format ethereum --path m/0/7
       client --token-file shop.login key show shop-wallet --json > key.json
-      ${esbuild('page.mjs', 'bundled.mjs', '--platform=browser --format=esm')}`,
-    );
+      ${esbuild('page.mjs', 'bundled.mjs', '--platform=browser --format=esm')}`);
     expect(stdout).toMatch(/^(0x\w{40})\n\1 \1\nBAD_REQUEST\nBAD_REQUEST$/);
   });
 }
@@ -294,12 +237,11 @@ export function testTypes(): void {
     signers[1].then(({ address }): number => address);
     signers[2].then(({ address }): number => address);`;
   const compile = (file: string, module: string, resolution: string, more = ''): string =>
-    `node "$TOOLS/typescript/bin/tsc" ${file} --noEmit --strict --target es2022 --module ${module} \
+    `node "$TOOLS/typescript/bin/tsc" ${file} --noEmit --strict --target es2026 --module ${module} \
       --moduleResolution ${resolution} --typeRoots "$TOOLS/@types" --types node ${more} || true`;
   const SETUPS = [
-    ['typed.mts', 'node16', 'node16'],
-    ['typed.cts', 'node16', 'node16'],
-    ['typed.ts', 'commonjs', 'node10'],
+    ['typed.mts', 'nodenext', 'nodenext'],
+    ['typed.cts', 'nodenext', 'nodenext'],
     ['typed.ts', 'preserve', 'bundler'],
   ] as const;
 
@@ -307,7 +249,7 @@ export function testTypes(): void {
     'has types for %s with module %s and resolution %s',
     async (file, module, resolution) => {
       write(file, program);
-      const { stdout } = await shell(24, compile(file, module, resolution));
+      const { stdout } = await shell(compile(file, module, resolution));
       // Only the deliberate error, which also shows that the types are not `any`.
       expect(stdout.match(/^\S+ error TS\d+/gm)).toEqual([`${file}(3,18): error TS2322`]);
     },
@@ -317,7 +259,7 @@ export function testTypes(): void {
     "has the adapters' types for %s with module %s and resolution %s",
     async (file, module, resolution) => {
       write(file, wallet);
-      const { stdout } = await withPeers(24, compile(file, module, resolution, '--skipLibCheck'));
+      const { stdout } = await withPeers(compile(file, module, resolution, '--skipLibCheck'));
       expect(stdout.match(/\d+(?=,\d+\): error)/g), stdout).toEqual(['12', '13', '14', '15']);
     },
   );

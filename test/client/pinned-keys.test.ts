@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { z } from 'zod';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
-import { toBase64 } from '../../src/base/base64.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
@@ -17,7 +16,7 @@ import { fakeCluster, loginText, verifier } from './login-hosts.ts';
 
 const [FIRST, SECOND] = ['1a'.repeat(32), '2b'.repeat(32)];
 const PUBLIC_KEY = Buffer.from(KEY.publicKey, 'hex');
-const CIPHERTEXT = toBase64(Uint8Array.of(1, ...keyHintOf(PUBLIC_KEY), ...new Uint8Array(200)));
+const CIPHERTEXT = Uint8Array.of(1, ...keyHintOf(PUBLIC_KEY), ...new Uint8Array(200)).toBase64();
 /** The hosts end every use of a key with this error. */
 const USED = { code: 'NOT_SUPPORTED' };
 const CHANGED = { code: 'CONFLICT', hint: expect.stringContaining(`bzzz key pin ${SECOND}`) };

@@ -1,6 +1,6 @@
 /**
- * The bundled client library in real processes: on Node 20, as a user without a usable home
- * directory, and on a read-only file system.
+ * The bundled client library in real processes: as a user without a usable home directory, and
+ * on a read-only file system.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import {
@@ -21,7 +21,6 @@ import { clientBundle, clientOutput } from '../../scripts/client-bundle.mjs';
 import { formatToken } from '../../src/base/token-text.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
-import { node20 } from '../support/oldest-node.ts';
 import { ServedDaemon } from './served-daemon.ts';
 
 /** A uid without a passwd entry. */
@@ -31,8 +30,7 @@ const AS_USER = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--clear-groups'
 const succeeds = ([program = '', ...args]: readonly string[]): boolean =>
   spawnSync(program, args, { cwd: '/' }).status === 0;
 
-if (node20 === undefined) console.warn('skipped: the client on Node 20: none is on the PATH');
-const node = node20 ?? process.execPath;
+const node = process.execPath;
 
 // Through a shell, because setpriv still has the capabilities of root when it starts a program.
 const canSwitchUser = succeeds([...AS_USER, 'sh', '-c', '"$0" --version', node]);
@@ -106,7 +104,7 @@ const SETTINGS = ['lab', 'healthy', 'connector', 3];
 const RECORDS = ['hello', 'put', 'rm', 128, [], true];
 const NO_OUTBOX = { code: 'DISK_FAILED', hint: expect.stringMatching(/`outbox`.*XDG_STATE_HOME/) };
 
-it.skipIf(node20 === undefined)('every entry point works on Node 20', async () => {
+it('every entry point works', async () => {
   const config = join(root, 'config.yaml');
   writeFileSync(config, 'connector:\n  retry_attempts: 7\n', { mode: 0o600 });
   const env = {

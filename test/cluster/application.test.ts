@@ -1,7 +1,7 @@
 /**
- * Follows "Build an application" and the wallet example outside the checkout, with the packed client,
- * and on Node 20 if this machine has it. The administrator is logged out from `user add` until the
- * handover. The chains are local: anvil, LiteSVM, and the script interpreter of bitcore-lib.
+ * Follows "Build an application" and the wallet example outside the checkout, with the packed client.
+ * The administrator is logged out from `user add` until the handover. The chains are local: anvil,
+ * LiteSVM, and the script interpreter of bitcore-lib.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,10 +15,9 @@ import * as viem from 'viem';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bzzzPath, projectRoot, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
-import { node20 } from '../support/oldest-node.ts';
 import { readPage, steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
-import { lacksRuntimes, NODES, TOOLS } from '../support/runtimes.ts';
+import { lacksRuntimes, TOOLS } from '../support/runtimes.ts';
 import { checkSpend } from '../support/taproot-spend.ts';
 
 const HOSTS = ['node1', 'node2', 'node3'];
@@ -162,9 +161,7 @@ describe.skipIf(lacksRuntimes())('an application', () => {
     home = mkdtempSync(join(tmpdir(), 'bzzz-'));
     app = join(home, 'wallet');
     env = {
-      PATH: [dirname(bzzzPath), dirname(node20 ?? process.execPath), process.env.PATH].join(
-        delimiter,
-      ),
+      PATH: [dirname(bzzzPath), dirname(process.execPath), process.env.PATH].join(delimiter),
       HOME: home,
       TMPDIR: home,
       XDG_STATE_HOME: join(home, 'state'),
@@ -179,10 +176,10 @@ describe.skipIf(lacksRuntimes())('an application', () => {
     rmSync(home, { recursive: true, force: true });
   });
 
-  it("runs the guide's program on the oldest Node, and anvil mines its transfer", async () => {
+  it("runs the guide's program, and anvil mines its transfer", async () => {
     await ethereum().setBalance({ address: (await addressesOf(42)).ethereum, value: 10n ** 18n });
     writeFileSync(join(app, 'send.mjs'), steps('app:library'));
-    await shell('RPC_URL=$1 "$2" send.mjs', rpcUrl, NODES[20]);
+    await shell('RPC_URL=$1 node send.mjs', rpcUrl);
     const address = '0x000000000000000000000000000000000000dEaD';
     await until(
       'the transfer is mined',

@@ -1,4 +1,4 @@
-/** The packed client on the oldest supported runtime. client-runtimes.long has the other cases. */
+/** The packed client's commands and library. client-runtimes.long has the slower cases. */
 import { describe } from 'vitest';
 import {
   testAdapters,
@@ -10,7 +10,7 @@ import { lacksRuntimes } from '../support/runtimes.ts';
 
 describe.skipIf(lacksRuntimes())('the client package', () => {
   usePackedClient();
-  testCommands(20);
-  testAdapters(20);
-  testBackend(20, ['esbuild', 'Jest']);
+  testCommands();
+  testAdapters();
+  testBackend(['esbuild', 'Jest']);
 });

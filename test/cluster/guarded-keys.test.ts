@@ -7,7 +7,6 @@ import { deserialize, serialize } from 'node:v8';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { parseLink } from '../../src/access/link.ts';
 import { type Subject, signStatement } from '../../src/access/statements.ts';
-import { toBase64 } from '../../src/base/base64.ts';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
@@ -57,7 +56,7 @@ async function logIn({ peerId }: TestNode) {
   const host = { port: Number(endpoints[0]?.split(':').at(-1)) };
   const key = loginKeyOf('dev', Date.now(), clusterId as ClusterId);
   const [via, expires] = [peerId as PeerId, Date.now() + 300_000];
-  const login = toBase64(signStatement('login', { peerId: via, pin, expires }, key));
+  const login = signStatement('login', { peerId: via, pin, expires }, key).toBase64();
   const { token } = (await clientOf(host).call('POST /v1/login', { login })).json;
   async function use(route: string, fields: object, subject: Subject) {
     const request = signStatement(
@@ -65,7 +64,7 @@ async function logIn({ peerId }: TestNode) {
       { user: 'dev', subject, via, nonce: new Uint8Array(16), expires },
       key,
     );
-    const body = { ...fields, evidence: toBase64(request) };
+    const body = { ...fields, evidence: request.toBase64() };
     const { status, text } = await clientOf(host, token).call(route, body);
     expect(status, text).toBe(200);
     return { body, evidence: { request, approvals: [] } };
@@ -83,7 +82,7 @@ async function logIn({ peerId }: TestNode) {
     decrypt: ({ ciphertext, label, associatedData }: Awaited<ReturnType<typeof encrypt>>) =>
       use(
         'POST /v1/decrypt',
-        { key: 'vault', ciphertext: toBase64(ciphertext) },
+        { key: 'vault', ciphertext: ciphertext.toBase64() },
         { action: 'decrypt', label, point: parseCiphertext(ciphertext, associatedData)!.header.U },
       ),
   };

@@ -91,7 +91,7 @@ beforeAll(async () => {
     npm(project, 'install', tarball),
     npm(global, 'install', '--global', `--prefix=${global}`, tarball),
     npm(bare, 'install', ...strict, tarball),
-    npm(host, 'install', `node-linux-${process.arch}@24.7.0`),
+    npm(host, 'install', `node-linux-${process.arch}@26.0.0`),
   ]);
   programs = {
     project: join(project, 'node_modules/.bin/bzzz'),
@@ -122,17 +122,17 @@ describe('without optional or hoisted dependencies', () => {
     return `${bin}:/usr/bin:/bin`;
   }
 
-  it.each(['v20.20.2', 'v22.19.0', 'v24.6.0'])('reports that Node %s is too old', async (old) => {
+  it.each(['v20.20.2', 'v24.24.0', 'v25.9.0'])('reports that Node %s is too old', async (old) => {
     const ran = await run(programs.bare, ['version'], { env: { PATH: withNode(old) } });
     expect(ran.code).toBe(1);
-    expect(ran.stderr).toMatch(/^error: bzzz requires Node 24\.7 or later \(found: .*\n$/);
+    expect(ran.stderr).toMatch(/^error: bzzz requires Node 26 or later \(found: .*\n$/);
     expect(ran.stderr).toContain(old);
   });
 
-  it('runs with a system Node of version 24.7 or later', async () => {
+  it('runs with a system Node of version 26 or later', async () => {
     const path = `${oldNode}:/usr/bin:/bin`;
     const { stdout } = await run(programs.bare, ['version'], { env: { PATH: path } });
-    expect(stdout).toContain('(node v24.7.0)');
+    expect(stdout).toContain('(node v26.0.0)');
     await firstCommands(programs.bare, path);
   });
 });

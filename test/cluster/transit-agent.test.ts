@@ -1,4 +1,4 @@
-/** `bzzz agent --transit` from the packed client, on Node 20 if this machine has it. */
+/** `bzzz agent --transit` from the packed client. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -7,13 +7,11 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Cluster, run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
-import { node20 } from '../support/oldest-node.ts';
 import { lacks } from '../support/programs.ts';
 import { askAgent, type RunningAgent, startAgent } from '../support/transit-agent.ts';
 import { Users } from '../support/users.ts';
 
 const PATH = process.env.PATH ?? '';
-const NODE = node20 ?? process.execPath;
 const SERVE = 'bzzz agent --transit --listen 127.0.0.1:0';
 const plaintext = 'c2VjcmV0';
 
@@ -42,7 +40,7 @@ beforeAll(async () => {
   const packed = await run(process.execPath, ['scripts/package/client.ts', '--out', cluster.home]);
   expect(packed.code, packed.stderr).toBe(0);
   execFileSync('tar', ['-xf', packed.stdout.trim(), '-C', cluster.home]);
-  symlinkSync(NODE, file('package/bin/node'));
+  symlinkSync(process.execPath, file('package/bin/node'));
   users = await Users.init(cluster);
   const shape = { threshold: 2, parties: 3 };
   await cluster.founder.post('/v1/keys', { name: 'plain', suite: 'tdh2', ...shape, guard: null });

@@ -138,7 +138,7 @@ it('creates a cluster with an administrator, whose recovery list takes effect as
   const recovery = [{ host: 'fresh', recipient: 'age1', passKey: 'bzzzpass1' }];
   for (const [path, json] of [
     ['/v1/setup/init', { cluster: 'lab', admins }],
-    ['/v1/setup/join', { invitation: '', recovery }],
+    ['/v1/setup/join', { invitation: 'any', recovery }],
   ] as const) {
     await expect(group.call('POST', path, { json })).rejects.toThrow('restricted to the user');
   }

@@ -2,7 +2,7 @@
  * Tests the state machine of `bzzz daemon --wait`: setup requests run one at a time, each gets one
  * response, and the node starts as soon as it exists.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   type Effect,
@@ -71,9 +71,9 @@ it.each<[string, Input[], State['type'], string[]]>([
   expect(text).toEqual(expected);
 });
 
-it('runs one request at a time until a node exists, and responds to each exactly once', () => {
+it('runs one request at a time until a node exists, and responds to each exactly once', async () => {
   const what = fc.constantFrom('request', 'good', 'bad', 'found', 'stop');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(what, { maxLength: 30 }), (script) => {
       let state = INITIAL_STATE;
       let [last, running, ends] = [0, 0, 0];

@@ -3,14 +3,12 @@
  * daemon's settings.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 
 import { loadConfig } from '../../src/config/load.ts';
 
-const load = createRequire(import.meta.url);
 const FOLDER = join(import.meta.dirname, '../../deploy/kubernetes');
 
 interface Container {
@@ -71,7 +69,9 @@ function watched<T>(value: T, path: string, unread: Set<string>): T {
 async function validationErrors(manifest: Manifest): Promise<readonly string[]> {
   const { apiVersion, kind } = manifest;
   // Use Node's resolver, because vitest cannot resolve a computed path in a package's exports.
-  const { [kind]: Model } = load(`kubernetes-models/${apiVersion}/${kind}`);
+  const { [kind]: Model } = await import(
+    import.meta.resolve(`kubernetes-models/${apiVersion}/${kind}`)
+  );
   const unread = new Set<string>();
   try {
     Model.prototype.validate.call(watched(manifest, '', unread));

@@ -55,15 +55,6 @@ async function bareGet(node: BareNode, at: Uint8Array, ms = 3_000): Promise<Uint
 }
 
 describe('a rollback attack that sends an older head to all holders', () => {
-  it('bare: replaces the newer head', async () => {
-    await barePut(bare[0]!, key('roll'), sequence('roll', 10));
-    for (const node of bare.slice(1)) {
-      const old = pack(key('roll'), sequence('roll', 2));
-      expect(await sendPut(bare[0]!, node, key('roll'), old)).toBe('stored');
-    }
-    expect(await heldSeqs(bare.slice(1), 'roll')).toEqual([2, 2, 2]);
-  });
-
   it('ours: changes nothing, and readers get the newer head', async () => {
     await ours[1]!.store.put('n', 'roll', sequence('roll', 10));
     for (const node of ours.slice(1)) {
@@ -90,22 +81,6 @@ describe('a rollback attack that sends an older head to all holders', () => {
 });
 
 describe('a response with the valid record of another key', () => {
-  const wanted = utf8Bytes('/ucxl/n/wanted');
-
-  it('bare: is rejected on reads by this version of the library', async () => {
-    const restore = bare.slice(1).map((liar) =>
-      overrideHandler(liar, 'GET_VALUE', async (message) => {
-        return { ...message, record: pack(key('other'), sequence('other', 99)) };
-      }),
-    );
-    await expect(bareGet(bare[0]!, wanted)).rejects.toThrow();
-    for (const undo of restore) undo();
-    // Writes are not checked: a record sent under another key is stored under the key inside it.
-    const swapped = pack(key('victim'), sequence('other', 99));
-    expect(await sendPut(bare[0]!, bare[1]!, wanted, swapped)).toBe('stored');
-    expect(await heldSeqs([bare[1]!], 'victim')).toEqual([99]);
-  });
-
   it('ours: is counted as invalid, and the read still misses', async () => {
     const before = ours[0]!.counters.get('rubbish');
     const restore = ours.slice(1).map((liar) =>

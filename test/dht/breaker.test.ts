@@ -1,5 +1,5 @@
 /** The circuit breaker's transition table, and property tests over random event sequences. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   BREAKER_START,
@@ -70,8 +70,8 @@ const anyTiming: fc.Arbitrary<BreakerOptions> = fc.record({
 });
 
 describe('for any sequence of events, the breaker', () => {
-  it('opens exactly at the failure threshold, and closes only after a successful probe', () => {
-    fc.assert(
+  it('opens exactly at the failure threshold, and closes only after a successful probe', async () => {
+    await fc.assert(
       fc.property(anyTiming, fc.array(anyEvent, { maxLength: 200 }), (timing, events) => {
         let state = breakerStep(timing, BREAKER_START, plain('start')).state;
         let inRow = 0;
@@ -97,8 +97,8 @@ describe('for any sequence of events, the breaker', () => {
     );
   });
 
-  it('always has a timer or a probe pending', () => {
-    fc.assert(
+  it('always has a timer or a probe pending', async () => {
+    await fc.assert(
       fc.property(anyTiming, fc.array(fc.nat(99), { maxLength: 200 }), (timing, choices) => {
         let { state, effects } = breakerStep(timing, BREAKER_START, plain('start'));
         let armed = false;

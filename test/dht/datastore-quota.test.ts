@@ -1,7 +1,7 @@
 /** Per-writer quotas of the record store. */
 
 import { Libp2pRecord } from '@libp2p/record';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Key } from 'interface-datastore';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -71,9 +71,9 @@ describe("a writer's quota", () => {
     expect(quota.usageOf('b').bytes).toBe(10);
   });
 
-  it('always leaves space for another writer', () => {
+  it('always leaves space for another writer', async () => {
     const write = fc.record({ writer: fc.constantFrom('a', 'b', 'c'), bytes: fc.nat({ max: 90 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(write, { maxLength: 200 }), (writes) => {
         const quota = new Quota({ maxBytes: 1_000, maxRecords: 1_000 });
         const undo: (() => void)[] = [];

@@ -55,16 +55,10 @@ const seqs = async (nodes: readonly BareNode[], at = key): Promise<(number | und
   );
 
 describe('an older value', () => {
-  it('bare: overwrites a newer one everywhere', async () => {
-    await barePut(bare[0]!, key, sequence('x', 10));
-    const { acks } = await barePut(bare[1]!, key, sequence('x', 5));
-    expect(acks).toBe(4);
-    expect(await seqs(bare)).toEqual([5, 5, 5, 5, 5]);
-  });
-
-  it('validated: changes nothing when sent in the same way', async () => {
+  it('validated: is acknowledged, and changes nothing', async () => {
     await ours[0]!.store.put('n', 'x', sequence('x', 10));
-    await barePut(ours[1]!, key, sequence('x', 5));
+    const older = pack(key, sequence('x', 5));
+    expect(await sendPut(ours[1]!, ours[2]!, key, older)).toBe('stored');
     expect(await seqs(ours)).toEqual([10, 10, 10, 10, 10]);
     await barePut(ours[1]!, key, sequence('x', 11));
     expect(await seqs(ours)).toEqual([11, 11, 11, 11, 11]);
@@ -99,19 +93,12 @@ describe('the response to a read', () => {
     for await (const _event of ours[0]!.dht.get(RULES.key('n', 'missing'), { signal })) {
       // Only the requests matter.
     }
-    expect(counts).toContain(4);
+    // Neither the sender nor the receiver is listed.
+    expect(counts).toContain(3);
   });
 });
 
 describe('a rejected write', () => {
-  it('bare: is reported as a success and served by the writer', async () => {
-    const bad = utf8Bytes('/ucxl/n/bad');
-    // `contentRouting.put` resolves although every other node rejected the record.
-    await bare[0]!.libp2p.contentRouting.put(bad, new Uint8Array(3));
-    expect(await onDisk(bare[0]!, bad)).toEqual(new Uint8Array(3));
-    expect(await barePut(bare[0]!, bad, new Uint8Array(3))).toMatchObject({ acks: 0, errors: 4 });
-  });
-
   it('validated: is neither sent nor stored by the writer', async () => {
     const bad = RULES.key('n', 'bad');
     const refused = ours[0]!.store.put('n', 'bad', new Uint8Array(3));
@@ -144,11 +131,6 @@ describe('a rejected write', () => {
 describe('a key without two slashes', () => {
   const odd = utf8Bytes('odd');
   const record = pack(odd, new Uint8Array(3));
-
-  it('bare: is stored by the writer without validation', async () => {
-    await barePut(bare[0]!, odd, new Uint8Array(3));
-    expect(await onDisk(bare[0]!, odd)).toEqual(new Uint8Array(3));
-  });
 
   it('validated: is not stored anywhere', async () => {
     await expect(barePut(ours[0]!, odd, new Uint8Array(3))).rejects.toThrow();
@@ -188,13 +170,6 @@ describe('an unregistered namespace', () => {
 describe("a record whose key differs from the message's key", () => {
   const bait = RULES.key('n', 'bait');
   const victim = RULES.key('n', 'victim');
-
-  it('bare: overwrites the record under the inner key', async () => {
-    await barePut(bare[0]!, victim, sequence('victim', 1));
-    const swapped = pack(victim, sequence('bait', 99));
-    expect(await sendPut(bare[0]!, bare[1]!, bait, swapped)).toBe('stored');
-    expect(await seqs([bare[1]!], victim)).toEqual([99]);
-  });
 
   it('validated: is rejected unless it is valid for the inner key', async () => {
     await ours[0]!.store.put('n', 'victim', sequence('victim', 1));

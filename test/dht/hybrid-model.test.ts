@@ -3,7 +3,7 @@
  * acknowledged write may be lost, no acknowledgement may overstate the replicas, and all members
  * must converge once the network recovers.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { outcomeOf, quorumSizes } from '../../src/dht/quorum.ts';
 import type { PutOutcome } from '../../src/dht/store.ts';
@@ -136,7 +136,7 @@ async function pending(work: Promise<unknown>): Promise<boolean> {
 it('under random faults, acknowledged writes are accurate, durable and eventually replicated', async () => {
   const schedule = fc.array(command, { minLength: 5, maxLength: 60 });
   await fc.assert(
-    fc.asyncProperty(schedule, async (steps) => {
+    fc.property(schedule, async (steps) => {
       const history = new History(await hybridFixture());
       for (const step of steps) await history.run(step);
       await history.heal();

@@ -16,7 +16,6 @@ import {
   type BareNode,
   bareNode,
   cluster,
-  internals,
   type Message,
   mesh,
   type Node,
@@ -31,10 +30,8 @@ interface BareProviders {
   };
 }
 
-/** A generous timeout for busy machines. */
-const SLOW = { timeout: 10_000 };
 const cidOf = (text: string): string => contentCid(utf8Bytes(text)).toString();
-/** A valid CID with SHA-512 (0x13), which kad-dht silently drops. */
+/** A valid CID with SHA-512 (0x13). */
 const sha512Cid = CID.createV1(raw.code, createDigest(0x13, new Uint8Array(64).fill(7)));
 const LONG_TIMEOUTS: ProvidersOptions = { requestMs: 10_000, timeoutMs: 20_000 };
 
@@ -75,15 +72,6 @@ async function bareFind(
   return [...found];
 }
 
-/** Returns the number of peers that plain kad-dht claims to have notified. */
-async function bareProvide(node: BareNode, cid: CID): Promise<number> {
-  let reported = 0;
-  for await (const event of node.dht.provide(cid, { signal: AbortSignal.timeout(10_000) })) {
-    if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') reported++;
-  }
-  return reported;
-}
-
 let five: readonly Node[];
 let all: readonly Providers[];
 let members: readonly PeerId[];
@@ -99,11 +87,6 @@ beforeAll(async () => {
 afterAll(stopAll);
 
 describe('a hash other than SHA-256', () => {
-  it('bare: is sent to all peers, but none stores it', async () => {
-    expect(await bareProvide(bare[0]!, sha512Cid)).toBe(2);
-    expect((await bareFind(bare[1]!, sha512Cid)) ?? []).toEqual([]);
-  });
-
   it('ours: is rejected with a clear error by both `provide` and `find`', async () => {
     const error = {
       code: 'BAD_MESSAGE',
@@ -191,27 +174,6 @@ describe('an empty routing table', () => {
 
 describe('a provider that left the peer store', () => {
   const gone = 'two provide, one left';
-
-  it('bare: hides the other providers', async () => {
-    const cid = contentCid(utf8Bytes(gone));
-    for (const node of bare.slice(0, 2)) await bareProvide(node, cid);
-    // ADD_PROVIDER has no response, so the peers may still be writing.
-    const { providers } = bare[2]!.dht as unknown as BareProviders;
-    await expect.poll(async () => (await providers.getProviders(cid)).length, SLOW).toBe(2);
-    expect((await bareFind(bare[2]!, cid))?.length).toBe(2);
-    const { network } = internals(bare[1]!.dht);
-    const request = { type: 'GET_PROVIDERS', key: cid.multihash.bytes };
-    const path = { index: -1, queued: 0, running: 0, total: 0 };
-    const lastEvent = async (): Promise<string | undefined> => {
-      // Peer stores forget peers that they have not seen for six hours.
-      await bare[2]!.libp2p.peerStore.delete(bare[0]!.libp2p.peerId);
-      const options = { signal: AbortSignal.timeout(5_000), path };
-      const events = network.sendRequest(bare[2]!.libp2p.peerId, request, options);
-      return (await Array.fromAsync(events)).at(-1)?.name;
-    };
-    // The peer is still connected, so background traffic can restore its entry.
-    await expect.poll(lastEvent, SLOW).toBe('QUERY_ERROR');
-  });
 
   it('ours: the other providers are still returned', async () => {
     const cid = cidOf(gone);

@@ -2,7 +2,7 @@
  * Unit tests of the record store's small components: quorum arithmetic, the backlog, the request
  * limiter, deadlines and fan-out.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { deadline } from '../../src/base/deadline.ts';
@@ -33,8 +33,8 @@ describe('a quorum', () => {
     },
   );
 
-  it('for writes intersects every read quorum', () => {
-    fc.assert(
+  it('for writes intersects every read quorum', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 9 }), (r, members) => {
         const sizes = quorumSizes(r, members);
         expect(sizes.quorum + sizes.readQuorum).toBe(sizes.replicas + 1);

@@ -2,7 +2,7 @@
  * The repair state machine: when replicas are repaired after a membership change, and by which
  * holder.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -154,13 +154,13 @@ describe('with a leader', () => {
 });
 
 describe('under any sequence of membership changes', () => {
-  it('each change gets one pass per rank', () => {
+  it('each change gets one pass per rank', async () => {
     const step = fc.record({
       present: fc.subarray([a, b, c, d]),
       leader: fc.constantFrom<Leader>('self', 'other', 'none'),
       ms: fc.integer({ min: 1, max: 40 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const { tick } = machine();
         let now = 0;

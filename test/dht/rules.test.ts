@@ -1,5 +1,5 @@
 /** Validation of record keys and values, and the kad-dht configuration built on it. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toBase32, utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -44,8 +44,8 @@ describe('record keys', () => {
     expect(refusal(() => RULES.of(utf8Bytes(key)))).toBe(expected);
   });
 
-  it('cause only validation errors, for any bytes', () => {
-    fc.assert(
+  it('cause only validation errors, for any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (key) => {
         const found = refusal(() => RULES.of(key));
         expect(['key', 'namespace', undefined]).toContain(found);
@@ -105,9 +105,9 @@ describe('the probe', () => {
     expect(RULES.of(RULES.key('c', 'abc')).ttlMs).toBeUndefined();
   });
 
-  it('merges commutatively', () => {
+  it('merges commutatively', async () => {
     const value = fc.uint8Array({ minLength: 24, maxLength: 24 });
-    fc.assert(
+    await fc.assert(
       fc.property(value, value, (a, b) => {
         expect(PROBE.merge('x', a, b)).toEqual(PROBE.merge('x', b, a));
       }),

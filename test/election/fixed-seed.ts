@@ -1,4 +1,4 @@
 /** Fixes the seed of property tests in the coverage run. The ordinary run uses a fresh seed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 fc.configureGlobal({ seed: 1 });

@@ -2,7 +2,7 @@
  * Tests the supervisor of leader tasks. Runs must never overlap, in any order of promotions and
  * demotions.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { millis, type Term } from '../../src/base/brands.ts';
 import {
@@ -99,7 +99,7 @@ describe('the leader task state machine', () => {
     expect(play(promote(1), ended).fault).toBe('ended by itself');
   });
 
-  it('never has two runs or a run of an ended term, in any order of inputs', () => {
+  it('never has two runs or a run of an ended term, in any order of inputs', async () => {
     const termed = fc.record({
       type: fc.constantFrom('promote', 'demote'),
       term: fc.integer({ min: 1, max: 6 }).map(term),
@@ -107,7 +107,7 @@ describe('the leader task state machine', () => {
     const plain = fc.constantFrom(ended, progress, tick);
     const input = fc.oneof(termed, plain) as fc.Arbitrary<TaskInput>;
     let runs = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(input, { maxLength: 40 }), (inputs) => {
         let state = TASK_IDLE;
         let running: Term | null = null;

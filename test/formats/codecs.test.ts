@@ -1,7 +1,7 @@
 /**
  * Tests that the SSH and DER codecs accept only canonical encodings and do not trust length fields.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SshReader, SshWriter } from '../../src/base/ssh-wire.ts';
 import { DerReader, der, derInteger, derOid, oidText, TAG } from '../../src/formats/der.ts';
@@ -81,8 +81,8 @@ describe('the DER codec', () => {
     expect(hex(derOid('2.999'))).toBe('06028837');
   });
 
-  it('re-encodes every accepted input to the same bytes', () => {
-    fc.assert(
+  it('re-encodes every accepted input to the same bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const reader = new DerReader(bytes);
         const { tag, content, encoded: whole } = reader.any();

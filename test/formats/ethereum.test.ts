@@ -1,5 +1,5 @@
 /** The Ethereum formats, their display and their rules. viem is the independent encoder. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   concat,
   getTypesForEIP712Domain,
@@ -45,9 +45,9 @@ describe('amounts', () => {
     ),
   ])('%s is %s wei', (text, wei) => expect(parseAmount(text)).toBe(wei));
 
-  it('are displayed without rounding', () => {
+  it('are displayed without rounding', async () => {
     const amounts = fc.nat(256).chain((bits) => fc.bigInt(0n, 2n ** BigInt(bits)));
-    fc.assert(fc.property(amounts, (wei) => parseAmount(formatAmount(wei)) === wei));
+    await fc.assert(fc.property(amounts, (wei) => parseAmount(formatAmount(wei)) === wei));
   });
 });
 

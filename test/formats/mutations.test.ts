@@ -2,7 +2,7 @@
  * Fuzzes the message parsers with mutated messages. No message may match two parsers or cause an
  * exception, and a bogus length field must not cost time or memory.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeSshSig } from '../../src/base/ssh-signature.ts';
 import { SshWriter } from '../../src/base/ssh-wire.ts';
@@ -64,19 +64,19 @@ describe('a mutated message', () => {
     }
   });
 
-  it('is accepted only if it equals the encoding of its fields', () => {
+  it('is accepted only if it equals the encoding of its fields', async () => {
     const bytes = fc.oneof(fc.uint8Array({ minLength: 32, maxLength: 32 }), fc.uint8Array());
     const check = fc.property(fc.string(), bytes, (namespace, digest) => {
       const message = encodeSshSig({ namespace, hash: 'sha256', digest });
       const isGood = namespace !== '' && digest.length === 32;
       expect(accepting({ message, groupKey: digest })).toBe(isGood ? 1 : 0);
     });
-    fc.assert(check, { seed });
+    await fc.assert(check, { seed });
     const claims = fc.property(fc.json(), (payload) => {
       const message = encodeJws('{"alg":"Ed25519"}', payload);
       expect(accepting({ message, groupKey: message })).toBe(1);
     });
-    fc.assert(claims, { seed });
+    await fc.assert(claims, { seed });
   });
 });
 

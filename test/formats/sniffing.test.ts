@@ -3,7 +3,7 @@
  * key's rules as `raw`, while ordinary data must remain signable.
  */
 import { createHash, generateKeyPairSync, sign, X509Certificate } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SshReader, SshWriter } from '../../src/base/ssh-wire.ts';
 import { DerReader, der, derInteger, TAG } from '../../src/formats/der.ts';
@@ -67,14 +67,14 @@ describe('an X.509 structure', () => {
     'an OCSP response': der(TAG.sequence, der(0xa1, issuer), time, responses),
   };
 
-  it.each(Object.entries(OBJECTS))('is refused as raw in any encoding: %s', (_, value) => {
+  it.each(Object.entries(OBJECTS))('is refused as raw in any encoding: %s', async (_, value) => {
     const style = fc.constantFrom(...STYLES);
     const property = fc.property(style, fc.array(style, { maxLength: 8 }), (outer, inner) => {
       expect(why(restyle(value, outer, inner), ['raw'])).toMatch(
         /^a lenient verifier .* as x509|^the signing rules do not allow format x509/,
       );
     });
-    fc.assert(property, { seed, numRuns: 500 });
+    await fc.assert(property, { seed, numRuns: 500 });
   });
 
   it('is refused as raw in every altered encoding that OpenSSL still parses', () => {
@@ -149,30 +149,33 @@ describe('a token for another audience', () => {
   it.each([
     ['skips wide characters, as Node.js 24.24 does', 'ťĽ', [0], 'utf8'],
     ['takes their low byte, as Node.js 20 does', '', [0, 0, 0x100, 0x4e00], 'latin1'],
-  ] as const)('is refused if it decodes for a verifier that %s', (_, skipped, shifts, view) => {
-    const filler = fc.string({ unit: fc.constantFrom(...` \n\0!*~%é€${skipped}`), maxLength: 3 });
-    const disguised = (json: string) =>
-      fc
-        .tuple(
-          fc.constantFrom(bytes, utf16, (text: string) => utf16(`\ufeff ${text}`).swap16()),
-          fc.array(fc.tuple(filler, fc.constantFrom<number>(...shifts)), { size: 'large' }),
-        )
-        .map(([encode, changes]) => {
-          const plain = base64(encode(json));
-          const text = [...plain].map((digit, i) => {
-            const [before = '', shift = 0] = changes[i] ?? [];
-            return before + String.fromCharCode(digit.charCodeAt(0) + shift);
+  ] as const)(
+    'is refused if it decodes for a verifier that %s',
+    async (_, skipped, shifts, view) => {
+      const filler = fc.string({ unit: fc.constantFrom(...` \n\0!*~%é€${skipped}`), maxLength: 3 });
+      const disguised = (json: string) =>
+        fc
+          .tuple(
+            fc.constantFrom(bytes, utf16, (text: string) => utf16(`\ufeff ${text}`).swap16()),
+            fc.array(fc.tuple(filler, fc.constantFrom<number>(...shifts)), { size: 'large' }),
+          )
+          .map(([encode, changes]) => {
+            const plain = base64(encode(json));
+            const text = [...plain].map((digit, i) => {
+              const [before = '', shift = 0] = changes[i] ?? [];
+              return before + String.fromCharCode(digit.charCodeAt(0) + shift);
+            });
+            const seen = Buffer.from(text.join(''), view).toString(view);
+            expect(Buffer.from(seen, 'base64url')).toEqual(encode(json));
+            return text.join('');
           });
-          const seen = Buffer.from(text.join(''), view).toString(view);
-          expect(Buffer.from(seen, 'base64url')).toEqual(encode(json));
-          return text.join('');
-        });
-    const property = fc.property(disguised(HEADER), disguised(CLAIMS), (header, claims) => {
-      expect(why(`${header}.${OPAQUE}`)).toBeDefined();
-      expect(why(`header.${claims}`)).toBeDefined();
-    });
-    fc.assert(property, { seed, numRuns: 300 });
-  });
+      const property = fc.property(disguised(HEADER), disguised(CLAIMS), (header, claims) => {
+        expect(why(`${header}.${OPAQUE}`)).toBeDefined();
+        expect(why(`header.${claims}`)).toBeDefined();
+      });
+      await fc.assert(property, { seed, numRuns: 300 });
+    },
+  );
 
   it('cannot hide in the session id of a valid SSH login', () => {
     const login = new SshReader(signed('ssh login').message);

@@ -3,7 +3,6 @@
  * a login and with host tokens. Three daemons, the laptop and a server (for SSH and webhooks) each
  * have a network namespace.
  */
-import { spawnSync } from 'node:child_process';
 import {
   copyFileSync,
   existsSync,
@@ -46,12 +45,6 @@ createServer(async (request, response) => {
 
 /** The folders in PATH that have neither this checkout's programs nor its pinned Node. */
 const SYSTEM_PATH = (process.env.PATH ?? '').split(':').filter((dir) => !/node_modules/.test(dir));
-
-/** Node 20 if this machine has it, and otherwise the Node that runs the test. */
-const NODE =
-  SYSTEM_PATH.map((dir) => join(dir, 'node')).find((path) =>
-    spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout?.startsWith('v20.'),
-  ) ?? process.execPath;
 
 describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client', () => {
   let lan: Lan;
@@ -115,7 +108,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
     const packed = await run('npm', ['run', 'pack:client', '--', '--out', laptop.home]);
     expect(packed.code, packed.stderr).toBe(0);
     mkdirSync(file('.local/bin'), { recursive: true });
-    symlinkSync(NODE, file('.local/bin/node'));
+    symlinkSync(process.execPath, file('.local/bin/node'));
     await sh(`PATH=$HOME/.local/bin:${SYSTEM_PATH.join(':')}
       export npm_config_prefix=$HOME/.local npm_config_offline=true`);
     await sh(steps('laptop:install'));

@@ -1,5 +1,5 @@
 /** Tests which addresses the address book keeps, and the order in which they are dialled. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -50,12 +50,12 @@ describe('AddressBook', () => {
     });
   });
 
-  it('learns a peer from any single source', () => {
+  it('learns a peer from any single source', async () => {
     const report = fc.record({
       source: fc.constantFrom(...SOURCES),
       port: fc.integer({ min: 1, max: 40 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(report, { minLength: 1, maxLength: 40 }),
         fc.constantFrom(...SOURCES),

@@ -1,7 +1,7 @@
 /**
  * Tests signing and validation of announcements, and the table that keeps each peer's latest one.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -53,9 +53,9 @@ describe('an announcement', () => {
     expect(open(announcement()).resources).toBeUndefined();
   });
 
-  it('stays valid whatever resource values the operating system reports', () => {
+  it('stays valid whatever resource values the operating system reports', async () => {
     const reading = fc.oneof(fc.double(), fc.constantFrom(-1, 0, Number.NaN, Infinity, -Infinity));
-    fc.assert(
+    await fc.assert(
       fc.property(reading, reading, reading, (freeMemory, cpus, load1) => {
         const resources = boundedResources({ freeMemory, cpus, load1 });
         const signed = signAnnouncement(CLUSTER, ada, announcement({ resources }));
@@ -67,7 +67,7 @@ describe('an announcement', () => {
     expect(boundedResources(plain)).toEqual(plain);
   });
 
-  it('is rejected if it has the wrong signer, the wrong cluster or a flipped bit', () => {
+  it('is rejected if it has the wrong signer, the wrong cluster or a flipped bit', async () => {
     const forged = signAnnouncement(CLUSTER, ben, announcement());
     expect(() => verifyAnnouncement(CLUSTER, forged)).toThrow(
       /the announcement for \S+ is signed by/,
@@ -75,7 +75,7 @@ describe('an announcement', () => {
     const foreign = signAnnouncement(OTHER, ada, announcement());
     expect(() => verifyAnnouncement(CLUSTER, foreign)).toThrow(/signature/);
     const signed = signAnnouncement(CLUSTER, ada, announcement());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(signed.length * 8 - 1), (bit) => {
         const altered = new Uint8Array(signed);
         altered[bit >> 3] = (altered[bit >> 3] ?? 0) ^ (1 << (bit & 7));
@@ -222,9 +222,9 @@ describe('AnnouncementTable', () => {
     expect(add({ boot: 1, seq: 10, run: runOf(1) })).toBe(true);
   });
 
-  it('keeps the latest announcement in any arrival order', () => {
+  it('keeps the latest announcement in any arrival order', async () => {
     const received = fc.record({ boot: fc.nat(3), seq: fc.nat(20) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(received, { minLength: 1, maxLength: 30 }), (words) => {
         const { take: add, held: stored } = tableOf();
         for (const w of words) add({ ...w, run: runOf(w.boot) });

@@ -1,7 +1,7 @@
 /**
  * Tests exactly-once delivery over unreliable streams, with two pure sessions and random schedules.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DirectSession, type Run } from '../../src/net/direct/session.ts';
 import type { DataFrame, Frame } from '../../src/net/direct/wire.ts';
@@ -95,8 +95,8 @@ const step = fc.oneof(
 );
 
 describe('DirectSession', () => {
-  it('delivers each message once and in order despite loss, duplicates and multiple streams', () => {
-    fc.assert(
+  it('delivers each message once and in order despite loss, duplicates and multiple streams', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const wire = new Wire();
         for (const { do: what, i } of steps) {

@@ -1,17 +1,17 @@
 /** Tests length-prefixed framing with arbitrary chunk boundaries and invalid frames. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeFrame, FrameDecoder } from '../../src/net/wire/frames.ts';
 
 const LIMIT = 1_000;
 
 describe('FrameDecoder', () => {
-  it('decodes the same frames however the bytes are chunked', () => {
+  it('decodes the same frames however the bytes are chunked', async () => {
     const frames = fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 12 });
     const cuts = fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1, maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(frames, cuts, (sent, sizes) => {
         const bytes = Buffer.concat(sent.map(encodeFrame));
         const decoder = new FrameDecoder(LIMIT);

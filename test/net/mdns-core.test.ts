@@ -2,7 +2,7 @@
  * Tests the timing of mDNS queries and responses in virtual time, on one host and on simulated
  * LANs.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   emptyMdns,
@@ -66,8 +66,8 @@ function settled(jitter?: () => number) {
 }
 
 describe('queries', () => {
-  it('start after 20 to 120 ms, repeat after 1 s, and then at least double the interval', () => {
-    fc.assert(
+  it('start after 20 to 120 ms, repeat after 1 s, and then at least double the interval', async () => {
+    await fc.assert(
       fc.property(fc.integer(), (seed) => {
         const h = host(createRng(seed).next);
         h.misses('ben');

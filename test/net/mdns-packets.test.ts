@@ -1,6 +1,6 @@
 /** Tests the layout and size of mDNS packets, and the parsing of untrusted ones. */
 import { type Answer, decode, encode, type Question } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import {
@@ -231,7 +231,7 @@ describe('a one-shot query', () => {
   });
 });
 
-it('ignores other services, garbage, and truncated or corrupted packets', () => {
+it('ignores other services, garbage, and truncated or corrupted packets', async () => {
   const good = responseOf([at(1), at(2)]) ?? new Uint8Array();
   expect(readPacket('_bzzz-other._udp.local', Buffer.from(good))).toBeUndefined();
   expect(read(Buffer.concat([good, Buffer.alloc(9_000)]))).toBeUndefined();
@@ -239,7 +239,7 @@ it('ignores other services, garbage, and truncated or corrupted packets', () => 
     read(encode({ type: 'query', questions: [{ name: '_ipp._tcp.local', type: 'PTR' }] })),
   ).toBe(undefined);
   expect(decode(Buffer.from(good)).answers).toHaveLength(4);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(good.length - 1), fc.nat(255), fc.nat(good.length), (place, byte, cut) => {
       const bytes = Buffer.from(good);
       bytes[place] = byte;

@@ -70,13 +70,10 @@ async function pair(variant: Variant, receiving = variant, { isFixed = false } =
 }
 
 describe('window updates', () => {
-  it.each([
-    ['stock', 50],
-    ['ours', 0],
-  ] as const)('%s: 50 small messages cause %i', async (variant, updates) => {
-    const { receiver, transfer } = await pair('stock', variant, { isFixed: true });
+  it('ours: 50 small messages cause none', async () => {
+    const { receiver, transfer } = await pair('stock', 'ours', { isFixed: true });
     for (let n = 0; n < 50; n++) await transfer(100);
-    expect(receiver.seen.frames).toBe(updates);
+    expect(receiver.seen.frames).toBe(0);
   });
 
   it('ours: a bulk transfer gets one per half window, and loses no credit', async () => {
@@ -115,21 +112,18 @@ it.each([
   expect(inbound).toHaveProperty('recvWindow', bytes);
 });
 
-it.each([
-  ['stock', 'open'],
-  ['ours', 'aborted'],
-] as const)('%s: 2 MiB of a frame of 4 GiB leave the connection %s', async (variant, status) => {
-  const { sender, receiver } = await pair('stock', variant);
+it('closes the connection instead of buffering a frame of 2 MiB', async () => {
+  const { sender, receiver } = await pair('stock', 'ours');
   const [from, to] = [sender.seen.connection!, receiver.seen.connection!];
   let received = 0;
   to.addEventListener('message', ({ data }) => {
     received += data.byteLength;
   });
   // The header of a data frame for stream 1.
-  from.send(Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1, 255, 255, 255, 255));
+  from.send(Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1, 0, 32, 0, 1));
   from.send(new Uint8Array(8 * WINDOW_BYTES));
   await until('the data arrives', () => received > 8 * WINDOW_BYTES || to.status !== 'open');
-  expect(to.status).toBe(status);
+  expect(to.status).toBe('aborted');
 });
 
 it('answers a ping only after the data ahead of it', async () => {

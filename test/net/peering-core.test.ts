@@ -1,5 +1,5 @@
 /** Tests the peering state machine with a simulated clock. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   BACKOFF_MS,
@@ -186,7 +186,7 @@ describe('stepPeering', () => {
     expect(world.dials.map((d) => d.key)).toEqual(['a', 'z']);
   });
 
-  it('eventually connects to every wanted peer after any sequence of events', () => {
+  it('eventually connects to every wanted peer after any sequence of events', async () => {
     const key = fc.constantFrom('a', 'b', 'n', 'z');
     const event = fc.oneof(
       fc.record({ type: fc.constant('hint' as const), key, fresh: fc.boolean() }),
@@ -197,7 +197,7 @@ describe('stepPeering', () => {
       fc.record({ type: fc.constant('tick' as const) }),
     );
     const history = fc.array(fc.tuple(event, fc.nat(3_000)), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(history, (events) => {
         const world = new World();
         for (const [what, ms] of events) {

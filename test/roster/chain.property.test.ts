@@ -2,7 +2,7 @@
  * Model-based property tests: random roster histories are compared with a simple model of the
  * rules.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
@@ -153,10 +153,10 @@ function play(actions: readonly Action[]): { chain: Chain; model: Model; refused
 }
 
 describe('a roster with a random history', () => {
-  test('has the members and voters that a simple model of the rules predicts', () => {
+  test('has the members and voters that a simple model of the rules predicts', async () => {
     let refused = 0;
     let grown = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(history, (actions) => {
         const played = play(actions);
         const { chain, model } = played;
@@ -187,9 +187,9 @@ describe('a roster with a random history', () => {
     expect(Math.min(refused, grown)).toBeGreaterThan(30);
   });
 
-  test('E8 is the same in whatever batches and order its entries arrive', () => {
+  test('E8 is the same in whatever batches and order its entries arrive', async () => {
     const slices = fc.array(fc.tuple(fc.nat(24), fc.nat(24)), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(history, slices, fc.boolean(), (actions, cuts, turned) => {
         const { chain: complete } = play(actions);
         const entries = entriesOf(complete);
@@ -217,8 +217,8 @@ describe('a roster with a random history', () => {
     );
   });
 
-  test('E8 is the same with entries signed under a later ballot', () => {
-    fc.assert(
+  test('E8 is the same with entries signed under a later ballot', async () => {
+    await fc.assert(
       fc.property(history, (actions) => {
         const { chain } = play(actions);
         // As if another leader had finished every entry: the same bodies, with higher ballots.
@@ -236,8 +236,8 @@ describe('a roster with a random history', () => {
     );
   });
 
-  test('is rejected if any byte of an entry is changed', () => {
-    fc.assert(
+  test('is rejected if any byte of an entry is changed', async () => {
+    await fc.assert(
       fc.property(
         history,
         fc.nat(),

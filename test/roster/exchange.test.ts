@@ -1,6 +1,6 @@
 /** Tests the roster exchange, in which two hosts sync their membership logs over a stream. */
 import { encode as encodeCbor } from '@ipld/dag-cbor';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -189,7 +189,7 @@ describe('the roster exchange', () => {
 
   test('makes any two versions of one roster equal', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(80), fc.nat(80), async (x, y) => {
+      fc.property(fc.nat(80), fc.nat(80), async (x, y) => {
         const a = await nodeAt(ben, long, x);
         const b = await nodeAt(cyd, long, y);
         const [one, other] = await outcomes(a, b);

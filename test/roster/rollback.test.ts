@@ -1,5 +1,5 @@
 /** Tests the roster rollback, by which owners undo the changes of a faulty voter. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -415,7 +415,7 @@ describe('several hosts', () => {
       roster.extend(bytesOf(chain)).catch((error: BzzzError) => {
         expect(['ROSTER_FORK', 'RECOVERY_UNCONFIRMED']).toContain(error.code);
       });
-    const property = fc.asyncProperty(known, schedule, async (epochs, steps) => {
+    const property = fc.property(known, schedule, async (epochs, steps) => {
       const net = new MemoryNet();
       const hosts = await Promise.all(
         [ada, ben, dov].map(async (signer, i) =>

@@ -44,14 +44,7 @@ export function hardeningHolds({ from, seeds }: Seeds): void {
 }
 
 type Simulated =
-  | 'access'
-  | 'ca'
-  | 'keys'
-  | 'lifecycle'
-  | 'messages'
-  | 'roster'
-  | 'sessions'
-  | 'versions';
+  'access' | 'ca' | 'keys' | 'lifecycle' | 'messages' | 'roster' | 'sessions' | 'versions';
 
 export interface Ended {
   readonly code: number | null;

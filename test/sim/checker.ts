@@ -192,7 +192,7 @@ export class Checker {
     if (!equalBytes(ancestor(head, before.epoch).hash, before.hash)) {
       this.fail('E8', `${node.id} replaces its epoch ${before.epoch}`);
     }
-    for (let link: Link | null = head; link !== null && link.epoch > before.epoch; ) {
+    for (let link: Link | null = head; link !== null && link.epoch > before.epoch;) {
       this.#choose(link.epoch, indexOf(link.hash), 'certified');
       this.#knowLink(link);
       link = link.parent;

@@ -13,7 +13,6 @@ import { parseLink } from '../../src/access/link.ts';
 import { encodeSignedList } from '../../src/access/list.ts';
 import { keyNamesOf } from '../../src/access/permissions.ts';
 import type { User } from '../../src/access/types.ts';
-import { toBase64 } from '../../src/base/base64.ts';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { sha256 } from '../../src/base/bytes.ts';
 import { formatLoginFile } from '../../src/client/node/login-file.ts';
@@ -97,7 +96,7 @@ export class Users {
       ),
     );
     const { clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/access');
-    const list = toBase64(encodeSignedList(firstList(all, { clusterId, keys })));
+    const list = encodeSignedList(firstList(all, { clusterId, keys })).toBase64();
     for (const node of nodes) await node.post('/v1/access/init', { list });
     const link = await until('every host serves users and knows the others', async () => {
       const views = await Promise.all(nodes.map((node) => node.get<AccessResponse>('/v1/access')));

@@ -1,5 +1,5 @@
 /** Property-based and fuzz tests of the UCXL address parser and formatter. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
@@ -79,11 +79,11 @@ function tryParse(text: string): UcxlAddress | undefined {
 }
 
 describe('addresses with random input', () => {
-  test('parsing a formatted address returns the same address', () => {
-    fc.assert(fc.property(address, (x) => void expect(parse(format(x))).toEqual(x)));
+  test('parsing a formatted address returns the same address', async () => {
+    await fc.assert(fc.property(address, (x) => void expect(parse(format(x))).toEqual(x)));
   });
 
-  test('a mutated address is either rejected with INVALID_ADDRESS or has one canonical form', () => {
+  test('a mutated address is either rejected with INVALID_ADDRESS or has one canonical form', async () => {
     const edit = fc.tuple(
       fc.nat(),
       fc.nat(3),
@@ -95,7 +95,7 @@ describe('addresses with random input', () => {
     );
     let accepted = 0;
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(address, fc.array(edit, { maxLength: 3 }), (x, edits) => {
         const text = edits.reduce((before, [at, cut, insert]) => {
           const i = at % (before.length + 1);
@@ -117,20 +117,20 @@ describe('addresses with random input', () => {
     expect(Math.min(accepted, refused)).toBeGreaterThan(100);
   });
 
-  test('arbitrary text either parses or throws INVALID_ADDRESS, never another error', () => {
+  test('arbitrary text either parses or throws INVALID_ADDRESS, never another error', async () => {
     const text = fc.oneof(
       fc.string({ unit: 'binary', maxLength: 200 }),
       fc.string({ unit: 'binary', maxLength: 60 }).map((rest) => `ucxl://${rest}`),
       fc.string({ unit: 'binary', maxLength: 60 }).map((rest) => `ucxl://a:b@c:d/${rest}`),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(text, (input) => void tryParse(input)),
       { numRuns: 600 },
     );
   });
 
-  test('the series of a concrete address is canonical and independent of the version', () => {
-    fc.assert(
+  test('the series of a concrete address is canonical and independent of the version', async () => {
+    await fc.assert(
       fc.property(concrete, temporal, (x, other) => {
         const text = series(x);
         expect(series(parseSeries(text))).toBe(text);

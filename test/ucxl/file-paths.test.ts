@@ -1,5 +1,5 @@
 /** Tests the mapping between plain paths and UCXL addresses. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   addressOfPath,
@@ -33,7 +33,7 @@ it.each([
   expect(pathOfAddress(`${FILE_ROOT}/*=${PIN}/${encoded}`)).toBe(path);
 });
 
-it('maps every valid path to a valid address, and back', () => {
+it('maps every valid path to a valid address, and back', async () => {
   const part = fc.oneof(
     fc.stringMatching(/^[a-z_.%#?~^-]{1,20}$/),
     fc.constantFrom(
@@ -49,7 +49,7 @@ it('maps every valid path to a valid address, and back', () => {
   );
   const name = fc.array(part, { minLength: 1, maxLength: 4 }).map((all) => `${all.join('')}x`);
   const paths = fc.array(name, { minLength: 1, maxLength: 2 }).map((all) => all.join('/'));
-  fc.assert(
+  await fc.assert(
     fc.property(paths, (path) => {
       const address = addressOfPath(path);
       expect(pathOfAddress(address)).toBe(path.normalize('NFC').replace(/^-/, './-'));

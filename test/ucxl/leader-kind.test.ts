@@ -2,7 +2,7 @@
  * Tests verifying, merging and reading the DHT record that names the leader. It is a *head* record:
  * a mutable value that a higher term or sequence number replaces.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Epoch } from '../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
@@ -174,7 +174,7 @@ describe('merging two heads keeps', () => {
     expect(merge(second!, first!)).toEqual(stored(second!));
   });
 
-  test('the same head in any merge order', () => {
+  test('the same head in any merge order', async () => {
     const pool = [3, 4, 5].flatMap((term) =>
       [1, 2].flatMap((seq) => [
         headOf(ada, { term, seq }),
@@ -185,7 +185,7 @@ describe('merging two heads keeps', () => {
     const some = fc.array(fc.constantFrom(...values), { minLength: 1, maxLength: 6 });
     const all = (list: readonly Uint8Array[]) =>
       toHex(list.reduce((a, b) => heads.merge(suffix, a, b)));
-    fc.assert(
+    await fc.assert(
       fc.property(some, fc.array(fc.nat(), { minLength: 6, maxLength: 6 }), (list, keys) => {
         const order = list.map((value, i) => ({ value, key: keys[i]! }));
         const shuffled = order.sort((a, b) => a.key - b.key).map(({ value }) => value);

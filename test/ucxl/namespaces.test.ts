@@ -1,5 +1,5 @@
 /** Tests the validators and merge functions of the DHT record namespaces. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { compareText, toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid, encode } from '../../src/base/codec.ts';
@@ -280,8 +280,8 @@ describe('merge is commutative, associative and idempotent (A5)', () => {
       { numRuns: 60 },
     );
 
-  test('immutable records: the body with the smaller CID is kept', () => {
-    laws(one, suffixOf(keyAt), aCertificate);
+  test('immutable records: the body with the smaller CID is kept', async () => {
+    await laws(one, suffixOf(keyAt), aCertificate);
     const smallest = bodies.toSorted((a, b) =>
       comparePins(contentCid(a).toString(), contentCid(b).toString()),
     )[0]!;
@@ -291,8 +291,8 @@ describe('merge is commutative, associative and idempotent (A5)', () => {
     expect(toHex(merged)).toBe(toHex(encodeOne(series(keyAt), smallest)));
   });
 
-  test('candidate sets, including those above the size limit', () => {
-    laws(perAuthor, suffixOf(resultAt), aSet);
+  test('candidate sets, including those above the size limit', async () => {
+    await laws(perAuthor, suffixOf(resultAt), aSet);
   });
 
   test('the union of candidates keeps every author, with the smaller CID of each', () => {

@@ -1,5 +1,5 @@
 /** Tests glob matching of UCXL addresses. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PatternAddress } from '../../src/ucxl/address.ts';
 import { parse, parseConcrete } from '../../src/ucxl/parse.ts';
@@ -49,7 +49,7 @@ describe('a pattern', () => {
     expect(matches(glob, text)).toBe(expected);
   });
 
-  test('matches like a simple recursive implementation', () => {
+  test('matches like a simple recursive implementation', async () => {
     const define = (glob: readonly string[], path: readonly string[]): boolean => {
       const [first, ...rest] = glob;
       if (first === undefined) return path.length === 0;
@@ -60,7 +60,7 @@ describe('a pattern', () => {
     };
     const glob = fc.array(fc.constantFrom('a', 'b', '*', '**'), { maxLength: 6 });
     const path = fc.array(fc.constantFrom('a', 'b'), { maxLength: 7 });
-    fc.assert(
+    await fc.assert(
       fc.property(glob, path, (g, p) => {
         const found = matches(
           ['ucxl://any:b@c:d', ...g].join('/'),

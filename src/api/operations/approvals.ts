@@ -8,7 +8,6 @@ import { z } from 'zod';
 import { ACCESS_LIMITS } from '../../access/types.ts';
 import { loginOf } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
-import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LOGIN_COMMAND } from '../../base/hints.ts';
@@ -85,7 +84,10 @@ const getMessage = operation({
   run: ({ node }, call) => {
     const content = node.pendingRequests.content(requireUser(call), call.params.id ?? '');
     if (!(content?.message instanceof Uint8Array)) return {};
-    return { message: toBase64(content.message), shown: content.shown && toBase64(content.shown) };
+    return {
+      message: content.message.toBase64(),
+      shown: content.shown?.toBase64(),
+    };
   },
 });
 

@@ -11,7 +11,6 @@ import { z } from 'zod';
 import { coveredKeys } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
 import { hex, reference, text } from '../../base/api-schemas.ts';
-import { toBase64 } from '../../base/base64.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { equalBytes } from '../../base/bytes.ts';
@@ -142,7 +141,7 @@ export const encrypt = operation({
     const { ciphertext, key } = node.party.encrypt(name, messageOf(body));
     const { keyId, transitVersion } = key;
     const version = transitVersion === undefined ? {} : { transitVersion };
-    return { ciphertext: toBase64(ciphertext), key: key.name, keyId, ...version };
+    return { ciphertext: ciphertext.toBase64(), key: key.name, keyId, ...version };
   },
 });
 
@@ -174,7 +173,7 @@ export async function decryptWith(
   const decrypted = await useEvidence(node, body.evidence, (guarded) =>
     memberParty(node).decrypt(request, { ...clientOf(daemon, call, names), ...guarded }),
   );
-  return { plaintext: toBase64(decrypted.plaintext), ...sourceOf(decrypted) };
+  return { plaintext: decrypted.plaintext.toBase64(), ...sourceOf(decrypted) };
 }
 
 export const decrypt = operation({
@@ -268,7 +267,7 @@ const decryptAge = operation({
       memberParty(node).unwrapFileKey(recipient, stanzas, { ...client, ...guarded }),
     );
     if (unwrapped === undefined) return { fileKey: null };
-    return { fileKey: toBase64(unwrapped.plaintext), ...sourceOf(unwrapped) };
+    return { fileKey: unwrapped.plaintext.toBase64(), ...sourceOf(unwrapped) };
   },
 });
 

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
 import { expiryOf } from '../../mpc/protection/pass.ts';
@@ -84,7 +83,7 @@ const listSeals = operation({
   response: s.sealsResponse,
   run: async ({ node: { party } }, { params, signal }) => {
     const sets = await party.collectSeals(params.name ?? '', signal);
-    return { sets: sets.map((set) => toBase64(sealSetCodec.encode(set))) };
+    return { sets: sets.map((set) => sealSetCodec.encode(set).toBase64()) };
   },
 });
 

@@ -5,7 +5,6 @@
 import { z } from 'zod';
 import { decodeField } from '../../base/api-input.ts';
 import { peerId } from '../../base/api-schemas.ts';
-import { toBase64 } from '../../base/base64.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { reasonField, revokeRequest, serialsField } from '../../schemas/ca-requests.ts';
@@ -84,7 +83,7 @@ const revoke = operation({
       return authority.revoke({ serials, isRoutine, caller, timeoutMs }, signal);
     });
     return {
-      list: toBase64(list.encoded),
+      list: list.encoded.toBase64(),
       number: String(list.number),
       added,
       unknown: serials.filter((serial) => inventory.bySerial(serial).length === 0),
@@ -108,8 +107,8 @@ const getLists = operation({
     const { state } = await calledAuthority(node, call);
     const { lists, newest } = state.lists.state;
     return {
-      newest: newest ? toBase64(newest.encoded) : null,
-      unmerged: lists.filter((list) => list !== newest).map(({ encoded }) => toBase64(encoded)),
+      newest: newest ? newest.encoded.toBase64() : null,
+      unmerged: lists.filter((list) => list !== newest).map(({ encoded }) => encoded.toBase64()),
     };
   },
 });

@@ -48,7 +48,7 @@ async function awaitCaughtUp(node: Node, peer: PeerId, signal: AbortSignal): Pro
   const { roster, network, records, deps } = node;
   if (roster.view.members.get(peer)?.voter !== false || !records.transfer.isEnabled) return;
   const observed = { roster, network, transfer: records.transfer };
-  for (const endMs = deps.clock.now() + CATCH_UP.waitMs; deps.clock.now() < endMs; ) {
+  for (const endMs = deps.clock.now() + CATCH_UP.waitMs; deps.clock.now() < endMs;) {
     if (await haveVotersSynced(observed, { kind: 'promote', peer })) return;
     await pause(deps.clock, CATCH_UP.pollMs, signal);
     signal.throwIfAborted();

@@ -131,7 +131,7 @@ class FileExport {
   async *#items(): AsyncGenerator<FileItem> {
     const { store, purges, contentRecords, self } = this.#records.files;
     await purges.settle();
-    for (let n = 0; n < this.#end; ) {
+    for (let n = 0; n < this.#end;) {
       const batch = await readBatch(store, n, Math.min(BATCH_SIZE, this.#end - n));
       if (batch.length === 0) yield this.#corrupt('a version record');
       yield* this.#batch(batch);
@@ -315,7 +315,7 @@ class FileExport {
   async #scanUnpinned(): Promise<ReadonlyMap<string, readonly Reference[]>> {
     const { files, content } = this.#records;
     const found = new Map<string, Reference[]>();
-    for (let n = 0; n < this.#end; ) {
+    for (let n = 0; n < this.#end;) {
       this.#signal.throwIfAborted();
       const batch = await readBatch(files.store, n, Math.min(BATCH_SIZE, this.#end - n));
       for (const { at, seq, pin, author, timeMs } of batch) {

@@ -65,8 +65,7 @@ const itemSchema = z.discriminatedUnion('t', [
 const packSchema = z.array(itemSchema);
 
 export type FileItem =
-  | z.infer<typeof itemSchema>
-  | { readonly t: 'block'; readonly bytes: Uint8Array };
+  z.infer<typeof itemSchema> | { readonly t: 'block'; readonly bytes: Uint8Array };
 
 export const entryName = (n: number, kind: 'block' | 'pack'): string =>
   `files/${String(n).padStart(8, '0')}.${kind}`;

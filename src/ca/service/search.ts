@@ -89,7 +89,7 @@ async function searchPeer(
 ): Promise<Entry[]> {
   const { filter, limit } = search;
   const found: Entry[] = [];
-  for (let bytes = 0; found.length <= limit; ) {
+  for (let bytes = 0; found.length <= limit;) {
     const after = found.at(-1)?.id ?? search.after;
     const { entries = [] } = await replication.call(peer, { op: 'search', filter, after });
     if (entries.length === 0) break;

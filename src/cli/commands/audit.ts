@@ -121,7 +121,7 @@ async function list(context: Context, options: AuditOptions): Promise<number> {
   // Each host has its own loop, so that one that is down does not hold up the others.
   const followHost = async (one: ControlClient): Promise<never> => {
     let next = responses.find((response) => response.client === one)?.value.next;
-    for (let isDown = next === undefined; ; ) {
+    for (let isDown = next === undefined; ;) {
       await sleep(FOLLOW_MS, undefined, { signal: context.signal });
       const value = await page(one, next).catch((thrown: unknown) => {
         if (!isMerged || context.signal.aborted) throw thrown;
@@ -323,7 +323,7 @@ async function* rowsOf(
   after: number,
   last: number,
 ): AsyncGenerator<AuditRow> {
-  for (let next = after; next < last; ) {
+  for (let next = after; next < last;) {
     const query = { after: next, limit: Math.min(PAGE, last - next) };
     const page = await client.invoke('GET /v1/audit', { query });
     if (page.next === next) return;

@@ -5,7 +5,6 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { OWN_KEY_ONLY } from '../../base/hints.ts';
@@ -61,7 +60,7 @@ export async function unlock(context: Context, file: string): Promise<void> {
   const issued = issuePass(key, { clusterId, host, nowMs: Date.now() }, systemRandom);
   using secret = issued.oneTimeSecret;
   const json = {
-    pass: toBase64(issued.pass),
+    pass: issued.pass.toBase64(),
     oneTimeSecret: Buffer.from(reveal(secret)).toString('hex'),
   };
   const unlocked = await client.invoke('POST /v1/recovery/unlock', { json, timeoutMs });

@@ -5,7 +5,6 @@
  */
 
 import { HISTORY_FILE_BYTES, isHistory } from '../../access/history-file.ts';
-import { toBase64 } from '../../base/base64.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
@@ -70,7 +69,7 @@ export async function applyFiles(
     else {
       const list = listIn(file, bytes, text);
       for (const { keyId } of signersOf(file, list, await client.invoke('GET /v1/ca')))
-        lists.push({ key: keyId, list: toBase64(list) });
+        lists.push({ key: keyId, list: list.toBase64() });
     }
   }
   const report = (line: string): void => {

@@ -9,7 +9,6 @@ import { parseHistory } from '../../access/history-file.ts';
 import { decodeSignedList, encodeSignedList, type SignedList } from '../../access/list.ts';
 import { PAGE_LISTS } from '../../access/replication/wire.ts';
 import type { ListHash } from '../../access/types.ts';
-import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { joinNames } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -79,7 +78,7 @@ export async function applyHistories(
     const lists = later
       .slice(at, at + PAGE_LISTS)
       .map(encodeSignedList)
-      .map(toBase64);
+      .map((bytes) => bytes.toBase64());
     await client.invoke('POST /v1/resume/lists', { json: { lists } });
   }
   return later.length;

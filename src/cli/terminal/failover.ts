@@ -4,7 +4,6 @@
  * @module
  */
 import { randomBytes } from 'node:crypto';
-import { setMaxListeners } from 'node:events';
 import { type BzzzError, toBzzzError } from '../../base/errors.ts';
 import { type AnyHostPolicy, Dispatcher, MIN_ATTEMPT_MS } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
@@ -101,7 +100,6 @@ function dispatcherOf(
   more: Pick<ConstructorParameters<typeof Dispatcher>[1], 'race' | 'onMove'> = {},
 ): Dispatcher {
   const { signal: closed } = new AbortController();
-  setMaxListeners(0, closed);
   const deps = { clock: hostClock, closed, jitter: Math.random, report: () => true };
   return new Dispatcher({ retryAttempts: 0, isSticky: true }, { ...deps, hosts, anyHost, ...more });
 }

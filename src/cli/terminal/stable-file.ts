@@ -49,7 +49,7 @@ export async function* stableParts(
   const { name, fd } = file;
   const { start, size = Number.POSITIVE_INFINITY } = range ?? {};
   const buffer = Buffer.allocUnsafe(PART_BYTES);
-  for (let at = 0; at < size; ) {
+  for (let at = 0; at < size;) {
     const [length, position] = [
       Math.min(PART_BYTES, size - at),
       start === undefined ? null : start + at,

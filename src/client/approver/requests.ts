@@ -15,7 +15,6 @@ import {
   type UserRequest,
 } from '../../access/statements.ts';
 import { decodeRequest } from '../../access/verifier.ts';
-import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
@@ -172,7 +171,7 @@ export async function approveRequest(
     suite: view.key.suite,
     groupKey: Buffer.from(view.key.groupKey, 'hex'),
   };
-  const body = { approval: toBase64(signStatement('approval', statement, loginKey)), reason };
+  const body = { approval: signStatement('approval', statement, loginKey).toBase64(), reason };
   const path = { id: view.id };
   return updated(reviewed, await host.unchecked('POST /v1/approvals/{id}/approve', { path, body }));
 }

@@ -6,7 +6,6 @@
  */
 
 import { z } from 'zod';
-import { toBase64 } from '../../base/base64.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { ENDPOINT_OPTION } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -97,13 +96,13 @@ async function requestList(
   const { serials, reason, certificates, earlier, meta, timeoutMs } = request;
   const path = { key: ca.key.keyId };
   for (const { encoded } of earlier)
-    await host.unchecked('POST /v1/ca/{key}/lists', { path, body: { list: toBase64(encoded) } });
+    await host.unchecked('POST /v1/ca/{key}/lists', { path, body: { list: encoded.toBase64() } });
   const response = await host.unchecked('POST /v1/ca/{key}/revoke', {
     path,
     body: {
       serials: [...serials],
       ...(reason && { reason }),
-      certificates: certificates.map((one) => toBase64(one)),
+      certificates: certificates.map((one) => one.toBase64()),
       ...(meta !== undefined && { meta }),
       timeoutMs,
     },
@@ -126,7 +125,7 @@ async function confirm(
 ): Promise<ConfirmedList | BzzzError> {
   const { list } = result;
   const body = {
-    list: toBase64(list.encoded),
+    list: list.encoded.toBase64(),
     serials: [...request.serials],
     ...(request.reason && { reason: request.reason }),
   };

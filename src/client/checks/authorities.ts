@@ -3,7 +3,6 @@
  * @module
  */
 
-import { toBase64 } from '../../base/base64.ts';
 import { differingField } from '../../base/canonical-json.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { planCa } from '../../ca/key/setup.ts';
@@ -94,7 +93,7 @@ export async function revoke(
     timeoutMs: Math.min(timeoutMs, input.timeoutMs ?? timeoutMs),
   });
   return {
-    list: toBase64(list.encoded),
+    list: list.encoded.toBase64(),
     number: String(list.number),
     added: [...added],
     unknown: [...unknown],

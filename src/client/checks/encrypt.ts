@@ -4,7 +4,6 @@
  * @module
  */
 import { validate } from '../../base/api-input.ts';
-import { toBase64 } from '../../base/base64.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
 import { encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
@@ -43,6 +42,6 @@ export async function encrypt(
   checkEncryptable(key);
   const { name, keyId, transitVersion } = key;
   const groupKey = Buffer.from(key.publicKey, 'hex');
-  const ciphertext = toBase64(encryptTo({ ...key, groupKey }, message, { bytes: hostRandom }));
+  const ciphertext = encryptTo({ ...key, groupKey }, message, { bytes: hostRandom }).toBase64();
   return { ciphertext, key: name, keyId, ...(transitVersion !== undefined && { transitVersion }) };
 }

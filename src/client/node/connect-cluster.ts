@@ -3,7 +3,6 @@
  * depend on those of Node.
  * @module
  */
-import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { stateFolder } from '../../base/home-shell.ts';
 import { pastedTokens } from '../../base/pasted-tokens.ts';
@@ -36,8 +35,6 @@ export function connectCluster(options: ConnectOptions, { isSticky = false } = {
   // Joining keeps an empty or ambiguous text invalid.
   const tokens = (options.tokens ?? []).map((text) => pastedTokens(text).join(' '));
   const closed = new AbortController();
-  // Node 20 warns of a leak when more than ten calls listen to the signal.
-  setMaxListeners(0, closed.signal);
   const platform = { clock: hostClock, idleClock, random: hostRandom, closed, isSticky };
   if (backend === 'mock') {
     const loadKeys = async () => new (await import('./mock-keys.ts')).MockKeys();

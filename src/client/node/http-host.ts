@@ -2,7 +2,6 @@
  * The Node transport: HTTP/1.1 to one daemon, with keep-alive connection pools.
  * @module
  */
-import { setMaxListeners } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { dirname } from 'node:path';
@@ -118,7 +117,6 @@ export class HttpHost implements Host {
     const bearers = [...endpoint.bearers.values()].filter((bearer) => bearer !== undefined);
     this.tokens = isRemote ? bearers.map(idOfBearer) : [];
     this.#endpoint = endpoint;
-    setMaxListeners(0, this.#closed.signal);
   }
 
   get isConnected(): boolean {

@@ -32,9 +32,7 @@ type IdTokenSource =
 
 /** The way in which a user proves who they are. `key` is the key of a login file, in base64url. */
 export type CredentialSource =
-  | { readonly type: 'key'; readonly seed: string }
-  | SshKeySource
-  | IdTokenSource;
+  { readonly type: 'key'; readonly seed: string } | SshKeySource | IdTokenSource;
 
 /** Uses the credentials that need another program. */
 export interface Prover {

@@ -8,7 +8,6 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { setMaxListeners } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { HOSTS_HEADER, hostsDigest } from '../../access/hosts-digest.ts';
 import type { Link } from '../../access/link.ts';
@@ -299,7 +298,6 @@ export class Login implements Authenticator {
     const reports: HostReport[] = [];
     const errors: BzzzError[] = [];
     const decided = new AbortController();
-    setMaxListeners(0, decided.signal);
     const stopListening = onAbort(() => decided.abort(), signal);
     const ask = async (host: HostAddress): Promise<void> => {
       const report = readReport(

@@ -4,7 +4,6 @@
  * @module
  */
 import { decodeField, validate } from '../../base/api-input.ts';
-import { toBase64 } from '../../base/base64.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -207,7 +206,7 @@ export class MockKeys implements KeyBackend {
       openCiphertext(key.groupKey, parsed, RISTRETTO.multiply(key.secret, parsed.header.U));
     if (!key || !plaintext) throw new BzzzError('NOT_DECRYPTABLE', 'cannot decrypt the ciphertext');
     const requestId = toHex(sha256(bytes));
-    return { plaintext: toBase64(plaintext), key: key.name, keyId: key.keyId, requestId };
+    return { plaintext: plaintext.toBase64(), key: key.name, keyId: key.keyId, requestId };
   }
 }
 
@@ -236,6 +235,6 @@ function verify(key: Entry, body: unknown): boolean {
 
 function encrypt(key: Entry, body: unknown): Routes['POST /v1/keys/{name}/encrypt']['result'] {
   const message = messageOf(validate('body', encryptRequest, body));
-  const ciphertext = toBase64(encryptTo(key, message, { bytes: hostRandom }));
+  const ciphertext = encryptTo(key, message, { bytes: hostRandom }).toBase64();
   return { ciphertext, key: key.name, keyId: key.keyId };
 }

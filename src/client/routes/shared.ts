@@ -284,15 +284,7 @@ export type MessageFormat =
   | 'decrypt';
 
 export type Reachability =
-  | 'open'
-  | 'narrow'
-  | 'mute'
-  | 'foreign'
-  | 'refused'
-  | 'silent'
-  | 'no-route'
-  | 'no-name'
-  | null;
+  'open' | 'narrow' | 'mute' | 'foreign' | 'refused' | 'silent' | 'no-route' | 'no-name' | null;
 
 export type Replacement = {
   id: string;

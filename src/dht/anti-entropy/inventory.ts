@@ -135,7 +135,7 @@ export class Inventory {
     const index = await datastore.index();
     const wanted = Math.max(MIN_SCRUBBED, (index.size + journal.unserved.size) * SCRUBBED_PART);
     const ranges: number[] = [];
-    for (let count = 0; count < wanted && ranges.length < RANGES; ) {
+    for (let count = 0; count < wanted && ranges.length < RANGES;) {
       for (const entry of [...index.range(this.#cursor)]) {
         if (signal.aborted) return ranges;
         // A record that was evicted in the meantime must not be restored.

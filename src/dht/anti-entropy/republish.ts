@@ -89,7 +89,7 @@ export class Republisher {
   async #pass({ signal, sleep }: TaskContext, isUrgent: boolean): Promise<void> {
     const { runBatch, clock, log } = this.#deps;
     try {
-      for (let from = ''; ; ) {
+      for (let from = ''; ;) {
         const startedAt = clock.now();
         const next = await runBatch(from, signal);
         const ratio = isUrgent || this.#isRequested ? 0 : (this.#timing.pauseRatio ?? 0);

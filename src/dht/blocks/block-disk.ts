@@ -184,7 +184,7 @@ export class BlockDisk {
    */
   async read(cid: string): Promise<Uint8Array | undefined> {
     await this.#writing.get(cid);
-    for (let location = this.#index.get(cid); location !== undefined; ) {
+    for (let location = this.#index.get(cid); location !== undefined;) {
       const bytes = await this.#load(cid, location);
       if (bytes !== undefined) return bytes;
       if (location.file !== undefined) await this.#compact(location.file);

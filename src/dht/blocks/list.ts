@@ -142,7 +142,7 @@ export async function* splitIntoBlocks(
   let chunk = blockBuffer(capacity(index));
   let filled = 0;
   for await (const part of source) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       const taken = part.subarray(at, at + chunk.length - filled);
       chunk.set(taken, filled);
       filled += taken.length;

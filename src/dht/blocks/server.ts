@@ -4,7 +4,6 @@
  * so no member can exhaust this node's memory.
  * @module
  */
-import { setMaxListeners } from 'node:events';
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -83,7 +82,7 @@ export class BlockServer {
   readonly #perPeer = new Map<PeerId, number>();
   readonly #deadlines: PeerDeadlines;
   #total = 0;
-  #stop = createStopController();
+  #stop = new AbortController();
 
   constructor(options: ServerOptions, deps: ServerDeps) {
     this.#options = options;
@@ -92,7 +91,7 @@ export class BlockServer {
   }
 
   start(): void {
-    this.#stop = createStopController();
+    this.#stop = new AbortController();
   }
 
   stop(): void {
@@ -247,7 +246,7 @@ export class BlockServer {
       const bytes = (await load(name)) ?? (await loadFor(peer, name));
       loaded += bytes?.length ?? 0;
       if (bytes === undefined || from >= bytes.length) return stream.write(new Uint8Array());
-      for (let at = from; at < bytes.length; ) {
+      for (let at = from; at < bytes.length;) {
         const length = await stream.pace(Math.min(DATA_BYTES, bytes.length - at));
         await stream.write(bytes.subarray(at, at + length));
         at += length;
@@ -276,11 +275,4 @@ export class BlockServer {
     log.debug({ peer, code: error.code, reason: error.message }, 'block request failed');
     stream.abort(error);
   }
-}
-
-/** Creates a controller that any number of requests can listen to without a leak warning. */
-export function createStopController(): AbortController {
-  const controller = new AbortController();
-  setMaxListeners(0, controller.signal);
-  return controller;
 }

@@ -86,12 +86,17 @@ interface WriteHooks {
 }
 
 /**
- * Patches kad-dht to attribute each write to the peer that sent it.
+ * Patches kad-dht to attribute each write to the peer that sent it, and to leave the comparison with
+ * the stored value to the datastore.
  * @throws INTERNAL if `dht` is an unsupported version of kad-dht.
  */
 export function attributeWrites(dht: KadDHT, { sentBy, refused }: WriteHooks): void {
   const { handlers } = internalsOf(dht).rpc;
-  const stored = handlers.PUT_VALUE;
+  // With selectors, the handler would validate the stored value again, and fail the request if that
+  // contains the new one. Such a write must count as acknowledged, and the datastore merges it.
+  const stored: typeof handlers.PUT_VALUE = Object.create(handlers.PUT_VALUE, {
+    selectors: { value: {} },
+  });
   handlers.PUT_VALUE = {
     async handle(peer, message) {
       const from = peer.toString() as PeerId;

@@ -5,12 +5,12 @@
  * The library's own functions are unsuitable:
  *
  * - `provide` assumes that every peer stored the record. But ADD_PROVIDER has no response, and
- *   peers silently ignore hashes other than SHA-256, providers without an address, and records that
- *   their datastore rejects. This module reads each record back.
+ *   peers silently ignore providers without an address, and records that their datastore rejects.
+ *   This module reads each record back.
  * - `findProviders` hangs while the routing table is empty. Here each request has a timeout.
- * - The GET_PROVIDERS handler fails if a provider has left the peer store, and it returns records
- *   that expired up to an hour ago (rpc/handlers/get-providers.ts in kad-dht). This module patches
- *   kad-dht to return only known members with unexpired records.
+ * - The GET_PROVIDERS handler returns records that expired up to an hour ago
+ *   (rpc/handlers/get-providers.ts in kad-dht). This module patches kad-dht to return only known
+ *   members with unexpired records.
  *
  * A record is valid for 48 h. kad-dht renews this node's records until `withdraw` is called.
  * @module

@@ -28,7 +28,7 @@ export function viewStored(raw: Uint8Array): StoredRecord | undefined {
   // Protobuf omits empty fields, such as the content of an empty file.
   let value: Uint8Array = EMPTY;
   let arrivedMs = 0;
-  for (let at = 0; at < raw.length; ) {
+  for (let at = 0; at < raw.length;) {
     const tag = raw[at++];
     let size = 0;
     for (let shift = 0; ; shift += 7) {

@@ -2,8 +2,8 @@
  * A libp2p datastore that validates every record that kad-dht writes. Its invariant is that a value
  * is only ever replaced by a value that contains it.
  *
- * kad-dht 16 stores any value that its validator accepts: an older value over a newer one, under
- * any key that the record names, and without a quota. It also ignores values that arrived more than
+ * kad-dht 16 stores a value in place of the earlier one, which loses whatever only that one had, and
+ * without a quota. It also ignores values that arrived more than
  * 48 h ago (see rpc/handlers/put-value.ts and get-value.ts in kad-dht).
  *
  * This datastore checks the key, size, value and quota of every write under `<prefix>/record/`, and

@@ -205,14 +205,7 @@ export type Message =
 
 /** The reason for a leader change. */
 export type Trigger =
-  | 'start'
-  | 'timeout'
-  | 'closed'
-  | 'discovery'
-  | 'split-brain'
-  | 'quorum'
-  | 'manual'
-  | 'transfer';
+  'start' | 'timeout' | 'closed' | 'discovery' | 'split-brain' | 'quorum' | 'manual' | 'transfer';
 
 export type ElectionInput =
   | { readonly type: 'tick' }

@@ -2,7 +2,6 @@
  * ASCII armour: base64 between BEGIN and END lines, as used by PEM, OpenSSH and OpenPGP.
  * @module
  */
-import { toBase64 } from '../../base/base64.ts';
 import { unquoted } from './pasted-text.ts';
 
 /** Decodes canonical base64, ignoring whitespace. Returns undefined for anything else. */
@@ -15,7 +14,7 @@ export function fromBase64(text: string): Uint8Array | undefined {
 
 /** Encodes as base64 in lines of `width` characters, each ending in a newline. */
 export const base64Lines = (bytes: Uint8Array, width: number): string =>
-  toBase64(bytes).replace(new RegExp(`.{1,${width}}`, 'g'), '$&\n');
+  bytes.toBase64().replace(new RegExp(`.{1,${width}}`, 'g'), '$&\n');
 
 /** The CRC-24 of OpenPGP armour, in base64 (RFC 9580 §6.1.1). */
 export function armourChecksum(bytes: Uint8Array): string {
@@ -24,7 +23,7 @@ export function armourChecksum(bytes: Uint8Array): string {
     crc ^= byte << 16;
     for (let i = 0; i < 8; i++) crc = (crc << 1) ^ (crc & 0x800000 ? 0x1864cfb : 0);
   }
-  return toBase64(Uint8Array.of(crc >> 16, crc >> 8, crc));
+  return Uint8Array.of(crc >> 16, crc >> 8, crc).toBase64();
 }
 
 export interface Block {

@@ -2,7 +2,7 @@
  * Parses ECDSA public keys in PEM format, for verifying raw and DER signatures.
  * @module
  */
-import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { createPublicKey, type webcrypto } from 'node:crypto';
 import { compressedPoint } from '../ecdsa-public-key.ts';
 import type { StandardEcdsaSuite } from '../types.ts';
 import { readArmour } from './armour.ts';
@@ -32,7 +32,7 @@ export function readEcdsaKeys(file: Uint8Array): {
 }
 
 function readKey(der: Uint8Array): EcdsaKey | undefined {
-  let jwk: JsonWebKey;
+  let jwk: webcrypto.JsonWebKey;
   try {
     const key = createPublicKey({ key: Buffer.from(der), format: 'der', type: 'spki' });
     jwk = key.export({ format: 'jwk' });

@@ -5,7 +5,6 @@
  * signature" over that signature and a trusted comment.
  * @module
  */
-import { toBase64 } from '../../base/base64.ts';
 import { sha256, toHex } from '../../base/bytes.ts';
 import { fromBase64 } from './armour.ts';
 import { unquoted } from './pasted-text.ts';
@@ -35,7 +34,7 @@ export const minisignKey = (publicKey: Uint8Array): PlainKey => ({
 /** The public key file for `minisign -p` and `signify -p`. */
 export function minisignKeyText(publicKey: Uint8Array): string {
   const keyId = keyIdOf(publicKey);
-  const line = toBase64(Buffer.concat([PLAIN, keyId, publicKey]));
+  const line = Buffer.concat([PLAIN, keyId, publicKey]).toBase64();
   return `${UNTRUSTED}minisign public key ${keyIdText(keyId)}\n${line}\n`;
 }
 
@@ -57,10 +56,10 @@ export function minisignText(
   comment: string,
   commentSignature: Uint8Array,
 ): string {
-  const line = toBase64(Buffer.concat([HASHED, keyIdOf(publicKey), signature]));
+  const line = Buffer.concat([HASHED, keyIdOf(publicKey), signature]).toBase64();
   return (
     `${UNTRUSTED}signature from key ${keyName}\n${line}\n` +
-    `${TRUSTED}${comment}\n${toBase64(commentSignature)}\n`
+    `${TRUSTED}${comment}\n${(commentSignature).toBase64()}\n`
   );
 }
 
@@ -69,7 +68,7 @@ export function minisignText(
  * @param signature the signature over the whole file.
  */
 export function signifyText(publicKey: Uint8Array, signature: Uint8Array, comment: string): string {
-  const line = toBase64(Buffer.concat([PLAIN, keyIdOf(publicKey), signature]));
+  const line = Buffer.concat([PLAIN, keyIdOf(publicKey), signature]).toBase64();
   return `${UNTRUSTED}${comment}\n${line}\n`;
 }
 

@@ -21,7 +21,7 @@ export interface Packet {
 export function parsePackets(bytes: Uint8Array): readonly Packet[] | undefined {
   const all = Buffer.from(bytes);
   const found: Packet[] = [];
-  for (let at = 0; at < all.length; ) {
+  for (let at = 0; at < all.length;) {
     const head = headerAt(all, at);
     if (head === undefined || head.from + head.length > all.length) return undefined;
     found.push({ tag: head.tag, body: all.subarray(head.from, head.from + head.length) });
@@ -127,7 +127,7 @@ function parseSubpackets(area: Buffer) {
   const found = new Map<number, Buffer>();
   let flaw =
     area.length > MAX_AREA_BYTES ? `has too much subpacket data (${area.length} bytes)` : undefined;
-  for (let at = 0; at < area.length; ) {
+  for (let at = 0; at < area.length;) {
     const size = sizeAt(area, at, 255);
     if (size === undefined || size.length === 0 || size.from + size.length > area.length) {
       return undefined;

@@ -104,7 +104,7 @@ export async function readRequest(
   );
   const closed = new AbortController();
   c.env.outgoing.once('close', () => closed.abort());
-  const head = { route, path, query: c.req.query(), headers, signal: closed.signal };
+  const head = { route, path, query: c.req.query() as Texts, headers, signal: closed.signal };
   if (accepts === undefined) return head;
   const { value, bytes, stream } = await parseBody(
     { budget: API_BUDGETS.work, ...(accepts !== 'json' && { binary: accepts }) },

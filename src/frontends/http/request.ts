@@ -44,7 +44,7 @@ export function apiRequest(
     name,
     label: `${name.split(' ')[0]} ${c.req.path}`,
     params: c.req.param(),
-    query: c.req.query(),
+    query: c.req.query() as Record<string, string>,
     idempotencyKey: c.req.header(IDEMPOTENCY_HEADER),
     signal: abortSignal(c),
     async readBody() {

@@ -39,7 +39,7 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
     }
   };
 
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     frames.push(chunk);
     if (frames.isBroken) socket.destroy();
     else if (!isBusy) void work();

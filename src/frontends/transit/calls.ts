@@ -4,7 +4,6 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { z } from 'zod';
-import { toBase64 } from '../../base/base64.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { publicPem } from '../../mpc/keys/public-formats.ts';
@@ -42,7 +41,7 @@ export interface Verb<Name extends CallName = CallName> {
 /** Infers the type of the result from the call. */
 const verb = <Name extends CallName>(spec: Verb<Name>): Verb => spec;
 
-const checkedBase64 = (name: string, text: string): string => toBase64(fromBase64(name, text));
+const checkedBase64 = (name: string, text: string): string => fromBase64(name, text).toBase64();
 
 /**
  * Returns the version to report. Every key also answers to version 1, which is the only one that
@@ -73,7 +72,7 @@ const bindingOf = (body: { readonly associated_data: string }, { label }: CallCo
 /** The version in a ciphertext's prefix is ignored, because a key has only one version. */
 const decryptionOf = (body: z.output<typeof BODIES.decrypt>, context: CallContext) => ({
   key: context.key,
-  ciphertext: toBase64(fromPrefixed('ciphertext', body.ciphertext).bytes),
+  ciphertext: fromPrefixed('ciphertext', body.ciphertext).bytes.toBase64(),
   ...bindingOf(body, context),
 });
 
@@ -101,7 +100,7 @@ export const dataKey = (form: 'plaintext' | 'wrapped'): Verb =>
     call: 'encrypt',
     translate(fields, context) {
       const body = parseFields(BODIES.datakey, fields);
-      const plaintext = toBase64(randomBytes(body.bits / 8));
+      const plaintext = randomBytes(body.bits / 8).toBase64();
       return {
         body: { plaintext, ...bindingOf(body, context) },
         toData: (result) => ({
@@ -143,7 +142,7 @@ export const signWith = (key: string): Verb =>
       toData({ suite, signature }) {
         const raw = Buffer.from(signature, 'hex');
         const encoded = isEcdsaSuite(suite) ? signatureToDer(raw) : raw;
-        return { signature: `vault:v1:${toBase64(encoded)}`, key_version: 1 };
+        return { signature: `vault:v1:${(encoded).toBase64()}`, key_version: 1 };
       },
     }),
   });
@@ -166,7 +165,7 @@ export const VERIFY = verb({
 function keyData(key: Results['readKey'], { couldRead }: CallContext): object {
   const { name, suite, transitVersion: latest = 1 } = key;
   const bytes = Buffer.from(key.publicKey, 'hex');
-  const publicKey = isEcdsaSuite(suite) ? publicPem(suite, bytes) : toBase64(bytes);
+  const publicKey = isEcdsaSuite(suite) ? publicPem(suite, bytes) : bytes.toBase64();
   // Only the hosts that took part know when the key was created.
   const created = new Date(key.createdAt ?? 0);
   const encrypts = suite === 'tdh2';

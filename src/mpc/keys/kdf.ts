@@ -27,17 +27,10 @@ export const KDF = { name: 'argon2id', memoryKiB: 65_536, passes: 3 } as const;
 
 /**
  * Derives a 32-byte key. Takes about half a second.
- * @throws UNSUPPORTED_RUNTIME if this version of Node lacks argon2; KEYSTORE_LOCKED if the stored
- * parameters are weaker than {@link KDF}, which means that they were tampered with.
+ * @throws KEYSTORE_LOCKED if the stored parameters are weaker than {@link KDF}, which means that they
+ * were tampered with.
  */
 export async function deriveKek(passphrase: Uint8Array, kdf: KdfParameters): Promise<Uint8Array> {
-  const { argon2 } = crypto;
-  if (typeof argon2 !== 'function') {
-    throw new BzzzError(
-      'UNSUPPORTED_RUNTIME',
-      'this version of Node.js lacks Argon2, which is required to use a passphrase',
-    );
-  }
   const weak = kdf.memoryKiB < KDF.memoryKiB || kdf.passes < KDF.passes || kdf.salt.length < 16;
   if (kdf.name !== 'argon2id' || weak) {
     throw new BzzzError('KEYSTORE_LOCKED', 'the keystore encryption parameters were modified', {
@@ -46,7 +39,7 @@ export async function deriveKek(passphrase: Uint8Array, kdf: KdfParameters): Pro
     });
   }
   return new Promise((resolve, reject) => {
-    argon2(
+    crypto.argon2(
       'argon2id',
       {
         message: passphrase,

@@ -47,7 +47,7 @@ const rowSchema = z.strictObject({
 /**
  * Creates a new KEK, and the key file if it is missing.
  * @returns the KEK and the header row to store.
- * @throws KEYSTORE_LOCKED, LOOSE_PERMISSIONS, UNSUPPORTED_RUNTIME, DISK_FAILED.
+ * @throws KEYSTORE_LOCKED, LOOSE_PERMISSIONS, DISK_FAILED.
  */
 export async function createKek(
   source: KeySource,
@@ -72,7 +72,7 @@ export async function kekForWriting(source: KeySource, random: Random): Promise<
 /**
  * Derives the KEK for a stored header row, and verifies it.
  * @throws WRONG_PASSPHRASE; KEYSTORE_LOCKED for the wrong kind of source, a wrong key file or a
- * modified row; LOOSE_PERMISSIONS, UNSUPPORTED_RUNTIME.
+ * modified row; LOOSE_PERMISSIONS.
  */
 export async function unlockKek(
   row: Uint8Array,

@@ -46,12 +46,7 @@ import type { KeyEntry } from './key-entry.ts';
 import type { StoppedKeys } from './stopped-keys.ts';
 
 export type Usability =
-  | 'usable'
-  | 'stopped'
-  | 'needs-start'
-  | 'needs-recovery'
-  | 'needs-list'
-  | 'retired';
+  'usable' | 'stopped' | 'needs-start' | 'needs-recovery' | 'needs-list' | 'retired';
 
 type Entry = Pick<KeyEntry, 'key' | 'retirement' | 'isRestored'>;
 

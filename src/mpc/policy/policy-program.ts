@@ -48,8 +48,7 @@ export interface PolicyInput {
 
 /** The program's decision. A denial has a one-line reason. */
 export type PolicyDecision =
-  | { readonly ok: true }
-  | { readonly ok: false; readonly reason: string };
+  { readonly ok: true } | { readonly ok: false; readonly reason: string };
 
 /** Decides on one request. A rejected promise counts as a denial. */
 export type PolicyHook = (input: PolicyInput) => Promise<PolicyDecision>;

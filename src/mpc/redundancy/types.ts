@@ -34,12 +34,7 @@ export interface BackupFacts {
  * - `unknown`: the host has not responded since this host started or the key changed.
  */
 export type ShareCondition =
-  | 'verified'
-  | 'missing'
-  | 'damaged'
-  | 'outdated'
-  | 'unconfirmed'
-  | 'unknown';
+  'verified' | 'missing' | 'damaged' | 'outdated' | 'unconfirmed' | 'unknown';
 
 /** A host's latest response. It is kept while the host is offline. */
 export interface HolderReport {

@@ -80,7 +80,7 @@ function probe(socket: Socket, isName: boolean, limitMs: number): Promise<Reach>
       onTimeout = 'mute';
       socket.write(HELLO);
     });
-    socket.on('data', (bytes) => {
+    socket.on('data', (bytes: Buffer) => {
       received = Buffer.concat([received, bytes]);
       const header = received.subarray(0, HELLO.length);
       const isHello = header.equals(HELLO.subarray(0, header.length));

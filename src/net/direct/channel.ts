@@ -347,7 +347,7 @@ export class DirectChannel {
 
   #nextFrames(): readonly Frame[] {
     const frames: Frame[] = [];
-    for (let size = 0; size < WRITE_BYTES; ) {
+    for (let size = 0; size < WRITE_BYTES;) {
       const frame = this.#session.next();
       if (frame === undefined) break;
       frames.push(frame);

@@ -62,7 +62,7 @@ export class DirectInbox {
   }
 
   async #drain(topic: string, first: Job): Promise<void> {
-    for (let job: Job | undefined = first; job !== undefined; ) {
+    for (let job: Job | undefined = first; job !== undefined;) {
       const { size } = job;
       const done = job.run().finally(() => this.#release(size));
       await this.#waitAtMostSlowMs(topic, done);

@@ -70,8 +70,7 @@ export interface Query {
 
 /** A parsed packet. A response may describe several hosts, for example if a gateway sent it. */
 export type ParsedPacket =
-  | Query
-  | { readonly type: 'response'; readonly hosts: readonly Advertised[] };
+  Query | { readonly type: 'response'; readonly hosts: readonly Advertised[] };
 
 /** A host's instance name: the end of its peer id, in lower case because DNS ignores case. */
 export const instanceOf = (peer: PeerId): string => peer.slice(-16).toLowerCase();

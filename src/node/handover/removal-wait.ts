@@ -57,7 +57,7 @@ export async function awaitHandover(
     });
     return true;
   } catch (thrown) {
-    for (const endMs = clock.now() + DISCONNECT.withinMs; isOnline(); ) {
+    for (const endMs = clock.now() + DISCONNECT.withinMs; isOnline();) {
       if (signal.aborted || clock.now() >= endMs) throw thrown;
       await pause(clock, DISCONNECT.pollMs, signal);
     }

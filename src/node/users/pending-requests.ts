@@ -9,7 +9,6 @@ import type { AccessLists } from '../../access/replication/service.ts';
 import type { Approval } from '../../access/statements.ts';
 import { type AccessList, loginCaller } from '../../access/types.ts';
 import type { StatementVerifier, Verified } from '../../access/verifier.ts';
-import { toBase64 } from '../../base/base64.ts';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
@@ -199,7 +198,7 @@ export class PendingRequests {
     this.#checkLimits(need);
     const view: PendingView = {
       id,
-      request: toBase64(encode(body)),
+      request: encode(body).toBase64(),
       key,
       state: 'waiting',
       needs: 0,

@@ -80,7 +80,7 @@ export function readLog(file: Buffer, mode: 'verify' | 'salvage'): Log {
   const records: Buffer[] = [];
   let validBytes = 0;
   let parts: Buffer[] | undefined;
-  for (let at = 0; hasHeader(file, at); ) {
+  for (let at = 0; hasHeader(file, at);) {
     let body = validBody(file, at);
     if (!body && mode === 'verify') return { records, validBytes, isDamaged: !isTorn(file, at) };
     body ??= correctedBody(file, at);

@@ -39,7 +39,7 @@ export const replayManifest = (records: readonly Buffer[]): Manifest | undefined
     let log: number | undefined;
     const tables = new Map<number, Table>();
     for (const record of records) {
-      for (const edit = new Cursor(record); !edit.isDone; ) {
+      for (const edit = new Cursor(record); !edit.isDone;) {
         // Every field begins with a number: a length, a level, or its whole value.
         const [tag, first] = [edit.varint(), edit.varint()];
         if (tag === TAG.comparator) edit.bytes(first);

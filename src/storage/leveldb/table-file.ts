@@ -43,7 +43,7 @@ const blocksIn = (file: Buffer, index: Buffer): Block[] =>
 function decompress(bytes: Buffer): Buffer {
   const input = new Cursor(bytes);
   const out = Buffer.alloc(input.varint());
-  for (let at = 0; !input.isDone; ) {
+  for (let at = 0; !input.isDone;) {
     const tag = input.uint(1);
     const [kind, size] = [tag & 3, tag >>> 2];
     if (kind === 0) {
@@ -61,7 +61,7 @@ function decompress(bytes: Buffer): Buffer {
 function* rowsOf(body: Buffer): Generator<{ shared: number; rest: Buffer; value: Buffer }> {
   const contents = body.at(-1) === 0 ? body.subarray(0, -1) : decompress(body.subarray(0, -1));
   const restarts = contents.readUInt32LE(contents.length - 4);
-  for (const rows = new Cursor(contents.subarray(0, -4 * (restarts + 1))); !rows.isDone; ) {
+  for (const rows = new Cursor(contents.subarray(0, -4 * (restarts + 1))); !rows.isDone;) {
     const [shared, keyBytes, valueBytes] = [rows.varint(), rows.varint(), rows.varint()];
     yield { shared, rest: rows.bytes(keyBytes), value: rows.bytes(valueBytes) };
   }
@@ -83,7 +83,7 @@ function indexedBlocks(file: Buffer): Buffer[] | undefined {
 
 /** Finds the data blocks of a table that has lost its index, by their checksums. */
 function* scannedBlocks(file: Buffer): Generator<Buffer> {
-  for (let rest = file; ; ) {
+  for (let rest = file; ;) {
     const length = checksummedLength(rest);
     // The filter is the only uncompressed block whose contents do not end with a zero.
     if (length === undefined || (rest[length - 1] === 0 && rest[length - 2] !== 0)) return;

@@ -139,7 +139,7 @@ export async function findDamagedTable(
     if (signal?.aborted) break;
     await using file = await open(join(dir, fileName(number, 'ldb')), 'r').catch(ignoreMissing);
     if (file === undefined) continue;
-    for (let at = 0; at < bytes; ) {
+    for (let at = 0; at < bytes;) {
       const { bytesRead } = await file.read(buffer, at, bytes - at, at);
       if (bytesRead === 0) return number;
       at += bytesRead;

@@ -17,7 +17,7 @@ const [BYTE_STRING, TEXT_STRING, ARRAY, MAP] = [2, 3, 4, 5];
  */
 export function measureCbor(body: Uint8Array): Size {
   let items = 0;
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const head = body[at++] ?? 0;
     const major = head >> 5;
     let argument = head & 31;

@@ -177,7 +177,7 @@ export class LinkIndex {
 
   async #readFeed(): Promise<void> {
     const { kv, store, nextTurn } = this.#deps;
-    for (let n = await this.#resumeOffset(); n < store.end; ) {
+    for (let n = await this.#resumeOffset(); n < store.end;) {
       const page = await readBatch(store, n, BATCH_SIZE);
       n += Math.max(1, page.length);
       const batch = new WriteBatch(kv);

@@ -46,7 +46,7 @@ export async function* encrypt(
   const { state, header } = sodium.crypto_secretstream_xchacha20poly1305_init_push(key);
   yield header;
   const content = new ChunkReader(plain);
-  for (let isEnd = false; !isEnd; ) {
+  for (let isEnd = false; !isEnd;) {
     const chunk = await content.take(CHUNK_BYTES);
     isEnd = await content.isAtEnd();
     const tag = isEnd ? LAST : MORE;
@@ -67,7 +67,7 @@ export async function* decrypt(
     const header = await ciphertext.take(HEADER_BYTES);
     if (header.length < HEADER_BYTES) throw corrupt();
     const state = sodium.crypto_secretstream_xchacha20poly1305_init_pull(header, key);
-    for (let isEnd = false; !isEnd; ) {
+    for (let isEnd = false; !isEnd;) {
       const chunk = await ciphertext.take(CHUNK_BYTES + OVERHEAD_BYTES);
       isEnd = await ciphertext.isAtEnd();
       if (chunk.length < OVERHEAD_BYTES) throw corrupt();

@@ -40,7 +40,7 @@ interface Request {
   readonly names?: readonly string[];
   readonly subject?: string;
   readonly purposes?: readonly string[];
-  readonly pair?: ReturnType<typeof ecKey>;
+  readonly pair?: { readonly publicKey: KeyObject; readonly privateKey: KeyObject };
 }
 
 function issue(ca: ReturnType<typeof authority>, host: string, request: Request = {}) {

@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest';
 import { signStatement } from '../../../src/access/statements.ts';
 import type { User } from '../../../src/access/types.ts';
 import { StatementVerifier } from '../../../src/access/verifier.ts';
-import { toBase64 } from '../../../src/base/base64.ts';
 import { type KeyId, millis, type PeerId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
@@ -108,7 +107,7 @@ function setUp() {
       if (word === 'approvals') return requests.list(name);
       if (word === 'deny') return requests.deny(name, id, reason);
       if (word === 'message')
-        return { message: toBase64(requests.content(name, id)?.message as Uint8Array) };
+        return { message: (requests.content(name, id)!.message as Uint8Array).toBase64() };
       return requests.approve(
         name,
         id,
@@ -328,7 +327,7 @@ describe('a lying host', () => {
     const bodies = [{ user: 'root' }, { subject: { ...request.subject, note: 'harmless' } }];
     for (const lie of [
       ...keys.map((one) => ({ key: { ...view.key, ...one } })),
-      ...bodies.map((one) => ({ request: toBase64(encode({ ...request, ...one })) })),
+      ...bodies.map((one) => ({ request: encode({ ...request, ...one }).toBase64() })),
     ]) {
       await expect(find('bob', { approvals: [{ ...view, ...lie }] })).rejects.toMatchObject({
         why: expect.stringContaining('does not match its ID'),
@@ -364,7 +363,7 @@ describe('a lying host', () => {
     const message = encodeSshSig({ namespace: 'file', hash: 'sha256', digest: sha256('harmful') });
     const { find } = await start(message);
     const display = async (shown: string): Promise<string> => {
-      const lies = { message: { message: toBase64(message), shown: btoa(shown) } };
+      const lies = { message: { message: message.toBase64(), shown: btoa(shown) } };
       const { what, details } = await reviewRequest(await find('bob', lies));
       return JSON.stringify([what, details]);
     };

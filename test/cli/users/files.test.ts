@@ -6,7 +6,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { oidcCredential } from '../../../src/access/claims.ts';
 import { formatHistory, parseHistory } from '../../../src/access/history-file.ts';
 import { fingerprintOfKey } from '../../../src/access/ssh-signature.ts';
-import { toBase64 } from '../../../src/base/base64.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import { SshWriter } from '../../../src/base/ssh-wire.ts';
 import { formatYaml, parseListYaml } from '../../../src/cli/commands/users/list-yaml.ts';
@@ -16,7 +15,7 @@ import { lacks } from '../../support/programs.ts';
 import { exported, FIRST, minus, RELEASE } from './lab.ts';
 
 const keyLine = (name: string, type = 'ssh-ed25519'): string =>
-  `${type} ${toBase64(new SshWriter().string(type).string(keyOf(name).publicKey).bytes())} ${name}@laptop`;
+  `${type} ${(new SshWriter().string(type).string(keyOf(name).publicKey).bytes()).toBase64()} ${name}@laptop`;
 const ADA = fingerprintOfKey(keyOf('ada'));
 
 describe('SSH public keys', () => {

@@ -1,5 +1,5 @@
 /** Tests each state transition of the job table, and its invariants under any order of changes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -169,7 +169,7 @@ describe('the job table', () => {
     ]);
   });
 
-  it('never ends a job twice or gives an attempt to two owners, in any order of changes', () => {
+  it('never ends a job twice or gives an attempt to two owners, in any order of changes', async () => {
     const id = fc.constantFrom('j', 'k');
     const peer = fc.constantFrom(A, B, 'C' as PeerId);
     const kinds = ['submit', 'assign', 'assign', 'begin', 'begin', 'release', 'failed', 'done'];
@@ -193,7 +193,7 @@ describe('the job table', () => {
     };
     let byEarlier = 0;
     let finished = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(request, { minLength: 10, maxLength: 60 }), (requests) => {
         const owners = new Map<string, PeerId>();
         const done = new Map<string, Job>();

@@ -1,5 +1,5 @@
 /** Tests the voter score, which orders campaigns and triggers voluntary leadership transfers. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { millis, type PeerId } from '../../../src/base/brands.ts';
 import { formatWeights, weights } from '../../../src/config/weights.ts';
@@ -70,7 +70,7 @@ describe('the score components', () => {
     expect(scoreComponents(worst, { suites: [], protocols: [] }).capabilities).toBe(1);
   });
 
-  it('are between 0 and 1 for any measurements and reports, and so is the score', () => {
+  it('are between 0 and 1 for any measurements and reports, and so is the score', async () => {
     const number = fc.oneof(fc.double(), fc.constantFrom(-1, 0, Number.NaN, Infinity, -Infinity));
     const words = fc.array(fc.constantFrom(...known.suites, ...known.protocols, 'x'));
     const observation = fc.record({
@@ -80,7 +80,7 @@ describe('the score components', () => {
       rttMs: fc.option(number),
       termsLed: number,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(observation, (seen) => {
         for (const part of Object.values(scoreComponents(seen, known))) {
           expect(part).toBeGreaterThanOrEqual(0);
@@ -135,9 +135,9 @@ describe('the ranking', () => {
     expect(rank([], scores, term(1))).toEqual([]);
   });
 
-  it('is stable against small differences, and does not depend on the order of its input', () => {
+  it('is stable against small differences, and does not depend on the order of its input', async () => {
     const some = fc.array(fc.integer({ min: 0, max: 20 }), { minLength: 7, maxLength: 7 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         some,
         fc.array(fc.double({ min: -0.02, max: 0.02, noNaN: true }), {

@@ -1,5 +1,5 @@
 /** Example and property tests for the planner of voter promotions and demotions. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Epoch, PeerId } from '../../../src/base/brands.ts';
 import { planVoters, type VoterFacts } from '../../../src/election/machine/voters.ts';
@@ -72,7 +72,7 @@ const applied = (world: World, change: Change): World => {
 /** Applies planned changes until none is left. Returns every state, including the first. */
 function run(first: World): readonly World[] {
   const worlds = [first];
-  for (let world = first; ; ) {
+  for (let world = first; ;) {
     const change = planVoters(factsOf(world));
     if (change === undefined) return worlds;
     world = applied(world, change);
@@ -254,9 +254,9 @@ describe('starting from any roster', () => {
     world.voters.filter((name, i) => i === 0 || !isAway(world, name)).length;
   const hasMajority = (world: World): boolean => here(world) >= majority(world.voters.length);
 
-  it('the plan terminates, and a majority of the voters stays connected throughout', () => {
+  it('the plan terminates, and a majority of the voters stays connected throughout', async () => {
     let moved = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(anyWorld, (first) => {
         const worlds = run(first);
         if (worlds.length > 1) moved++;
@@ -277,9 +277,9 @@ describe('starting from any roster', () => {
     expect(moved).toBeGreaterThan(100);
   });
 
-  it('the same holds while hosts connect and disconnect', () => {
+  it('the same holds while hosts connect and disconnect', async () => {
     const step = fc.tuple(...NAMES.map(anyHost));
-    fc.assert(
+    await fc.assert(
       fc.property(anyWorld, fc.array(step, { minLength: 1, maxLength: 12 }), (first, outages) => {
         let world = first;
         for (const now of outages) {

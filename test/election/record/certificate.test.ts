@@ -1,5 +1,5 @@
 /** Tests the verification of signed votes and leader certificates. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { compareText } from '../../../src/base/bytes.ts';
@@ -49,7 +49,7 @@ describe('a signed vote', () => {
     expect(signed.length).toBeLessThanOrEqual(LIMITS.voteBytes);
   });
 
-  it('is invalid in another cluster, for another purpose, or if altered', () => {
+  it('is invalid in another cluster, for another purpose, or if altered', async () => {
     const signed = signVote(CLUSTER_ID, ben, vote());
     expect(() => openVote(OTHER_ID, signed)).toThrow(/signature/);
     const other = ben.seal(`bzzz/${CLUSTER_ID}/announce/1`, encode({ ...vote() }));
@@ -57,7 +57,7 @@ describe('a signed vote', () => {
     expect(() => openVote(CLUSTER_ID, new Uint8Array(LIMITS.voteBytes + 1))).toThrow(
       /vote is too large/,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(signed.length * 8 - 1), (bit) => {
         const altered = new Uint8Array(signed);
         altered[bit >> 3] = (altered[bit >> 3] ?? 0) ^ (1 << (bit & 7));
@@ -187,9 +187,9 @@ describe('a leader certificate', () => {
     expect(work).toThrow(/from roster epoch 4, but this host is at epoch 2/);
   });
 
-  it('is invalid if any bit is changed', () => {
+  it('is invalid if any bit is changed', async () => {
     const bytes = certificateOf();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length * 8 - 1), (bit) => {
         const altered = new Uint8Array(bytes);
         altered[bit >> 3] = (altered[bit >> 3] ?? 0) ^ (1 << (bit & 7));

@@ -71,10 +71,10 @@ function compare(
   title: string,
   programs: readonly string[],
   reference: Reference,
-  generate: (dir: ToolDir) => readonly Case[],
+  generate: (dir: ToolDir) => readonly Case[] | Promise<readonly Case[]>,
 ): void {
   it.skipIf(programs.some(isMissing))(`verify agrees with ${title}`, async () => {
-    const cases = generate(new ToolDir(root));
+    const cases = await generate(new ToolDir(root));
     const dir = new ToolDir(root);
     const problems: string[] = [];
     const counts = { valid: 0, invalid: 0, unsupported: 0, unreadable: 0 };

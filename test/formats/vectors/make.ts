@@ -31,8 +31,8 @@ function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = 
       env: { ...process.env, HOME: home, LC_ALL: 'C', ...env },
     });
     const [out, err]: Buffer[][] = [[], []];
-    child.stdout.on('data', (data) => out?.push(data));
-    child.stderr.on('data', (data) => err?.push(data));
+    child.stdout.on('data', (data: Buffer) => out?.push(data));
+    child.stderr.on('data', (data: Buffer) => err?.push(data));
     child.on('close', (code) =>
       code === 0
         ? resolve(Buffer.concat(out ?? []))
@@ -93,7 +93,7 @@ function answer(frame: Uint8Array): Uint8Array {
 
 const agent = createServer((socket) => {
   let have = Buffer.alloc(0);
-  socket.on('data', (data) => {
+  socket.on('data', (data: Buffer) => {
     have = Buffer.concat([have, data]);
     while (have.length >= 4 && have.length >= 4 + have.readUInt32BE()) {
       const size = have.readUInt32BE();
@@ -296,7 +296,7 @@ await gpg('--quick-gen-key', 'Lab <lab@lab>', 'ed25519', 'sign', 'never');
 /** Splits a file into packets. */
 function packets(bytes: Buffer): { tag: number; body: Buffer }[] {
   const found: { tag: number; body: Buffer }[] = [];
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const tag = ((bytes[from] ?? 0) >> 2) & 0xf;
     const isLong = ((bytes[from] ?? 0) & 3) === 1;
     const start = from + (isLong ? 3 : 2);

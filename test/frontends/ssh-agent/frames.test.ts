@@ -1,5 +1,5 @@
 /** Length-prefixed framing of the ssh-agent protocol. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   AgentFrameDecoder,
@@ -25,9 +25,9 @@ function read(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
 }
 
 describe('frames', () => {
-  it('round-trip however the stream is split', () => {
+  it('round-trip however the stream is split', async () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(bodies, fc.array(fc.nat(2_000), { maxLength: 40 }), (sent, cuts) => {
         expect(read(Buffer.concat(sent.map(encodeFrame)), cuts)).toEqual(sent);
       }),
@@ -35,8 +35,8 @@ describe('frames', () => {
     );
   });
 
-  it('never throw on arbitrary bytes', () => {
-    fc.assert(
+  it('never throw on arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 20 }), (chunks) => {
         const frames = new AgentFrameDecoder();
         for (const chunk of chunks) {

@@ -1,7 +1,7 @@
 /**
  * Tests that a key generation certificate verifies on its own, and that tampered ones are rejected.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../../src/base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -130,8 +130,8 @@ describe('a key certificate', () => {
     expect(why(certificate, toHex(sha256(utf8Bytes('b'))) as ClusterId)).not.toBe('valid');
   });
 
-  it('is rejected if any bit is flipped', () => {
-    fc.assert(
+  it('is rejected if any bit is flipped', async () => {
+    await fc.assert(
       fc.property(fc.nat(certificate.length - 1), fc.nat(7), (at, bit) => {
         const bytes = certificate.with(at, certificate[at]! ^ (1 << bit));
         expect(why(bytes)).not.toBe('valid');

@@ -1,7 +1,7 @@
 /** Tests reading and writing the key files of the Zcash Foundation's FROST library. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fromHex, toHex } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -192,8 +192,8 @@ describe('a key file is rejected if it has', () => {
     expect(refusal(() => publicFromJson('{')).code).toBe('BAD_MESSAGE');
   });
 
-  it('random bytes, with no unexpected exception', () => {
-    fc.assert(
+  it('random bytes, with no unexpected exception', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         for (const from of [keyFromBytes, publicFromBytes]) {
           expect(['BAD_MESSAGE', 'UNSUPPORTED_SUITE']).toContain(refusal(() => from(bytes)).code);

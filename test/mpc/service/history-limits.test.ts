@@ -45,7 +45,7 @@ async function fill({ nodes }: KeyFixture, check: typeof checkRulesFit): Promise
   const changes = [...state.changes];
   const certificate = () => encodeParts({ links: state.links, changes });
   expect(() => {
-    for (let info = first; changes.length < 256; ) {
+    for (let info = first; changes.length < 256;) {
       const config = { ...keyConfigOf(info), allow: newRules() };
       const change = consented(info, changes.length, config, nodes.slice(0, 2));
       check(

@@ -23,7 +23,7 @@ describe.each(['ed25519', 'ecdsa-p256'])('a key of the suite %s', (suite) => {
     /** Signs until `holder` is a signer without a request for commitments. */
     const warmUp = async (holder: TestNode, other: TestNode): Promise<void> => {
       cluster.unready.add(other.peerId);
-      for (let run = 0; run < 3; )
+      for (let run = 0; run < 3;)
         run = (await sign()).signers.includes(holder.peerId) ? run + 1 : 0;
       cluster.unready.clear();
     };
@@ -38,7 +38,7 @@ describe.each(['ed25519', 'ecdsa-p256'])('a key of the suite %s', (suite) => {
     cluster.net.far.set(b.peerId, 10);
     cluster.slow.add(c.peerId);
     // On a busy machine, the healthy holder can miss a timeout and be ranked last for a while.
-    for (let run = 0; run < 5; ) run = (await sign()).signers.includes(c.peerId) ? 0 : run + 1;
+    for (let run = 0; run < 5;) run = (await sign()).signers.includes(c.peerId) ? 0 : run + 1;
     await cluster.kill(b);
     expect((await sign()).signers).toContain(c.peerId);
   });

@@ -1,5 +1,5 @@
 /** Tests signed, hash-chained session events and the session state that is derived from them. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId, SessionId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
@@ -222,7 +222,7 @@ describe('the state of a session', () => {
     expect(view.events).toHaveLength(2);
   });
 
-  it('does not depend on the order or duplication of events', () => {
+  it('does not depend on the order or duplication of events', async () => {
     const kinds = fc.array(fc.constantFrom(...EVENT_KINDS), { maxLength: 7 });
     const run = fc
       .tuple(kinds, kinds, kinds, kinds, fc.boolean(), fc.boolean())
@@ -242,7 +242,7 @@ describe('the state of a session', () => {
           facts: fc.constant({ evidence, participating }),
         });
       });
-    fc.assert(
+    await fc.assert(
       fc.property(run, ({ events, order, facts: change }) => {
         const world = { ...facts, ...change };
         expect(foldSession(world, collect(order))).toEqual(foldSession(world, collect(events)));

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'vitest';
 import { encodeSignedList, nextList } from '../../../src/access/list.ts';
-import { toBase64 } from '../../../src/base/base64.ts';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { bearerOf, parseToken } from '../../../src/base/token-text.ts';
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
@@ -164,7 +163,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     return {
       act: () =>
         c.ben
-          .call('POST', '/v1/access', { list: toBase64(encodeSignedList(next)) })
+          .call('POST', '/v1/access', { list: encodeSignedList(next).toBase64() })
           .then(() => c.pause(2_000)),
       during() {
         if (c.ada.node.accessLists.current?.hash !== next.hash)
@@ -310,7 +309,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     let serial = '';
     return repeatable(
       async () => {
-        const csr = toBase64(testCsr([`${unique()}.lab`]));
+        const csr = testCsr([`${unique()}.lab`]).toBase64();
         ({ serial } = await c.ben.call<{ serial: string }>('POST', '/v1/ca/tls/certificates', {
           csr,
           ...TIMEOUT,

@@ -185,7 +185,7 @@ it.each(Object.entries(SCENARIOS))(
       return isReached;
     };
     written.clear();
-    for (let commit = 1; await runFrom(commit); ) commit = IS_EXHAUSTIVE ? commit + 1 : 4 * commit;
+    for (let commit = 1; await runFrom(commit);) commit = IS_EXHAUSTIVE ? commit + 1 : 4 * commit;
     for (const [name, hasFailed] of written) if (!hasFailed) await runFrom(name);
     await cluster.restart('ada');
     await allReady();

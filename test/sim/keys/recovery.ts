@@ -61,7 +61,7 @@ export async function recover(world: World): Promise<void> {
 
 /** Hosts exchange certificates until none learns anything new. */
 async function exchange(world: World, hosts: readonly Host[]): Promise<void> {
-  for (let hasMoved = true; hasMoved; ) {
+  for (let hasMoved = true; hasMoved;) {
     hasMoved = false;
     for (const to of hosts) {
       const before = to.view;

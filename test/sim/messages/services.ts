@@ -6,7 +6,6 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { ALL_ROUTES } from '../../../scripts/generate/all-routes.ts';
 import { encodeSignedList, nextList } from '../../../src/access/list.ts';
-import { toBase64 } from '../../../src/base/base64.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { issuePass } from '../../../src/mpc/protection/pass.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
@@ -83,7 +82,7 @@ export class Services {
       holders.every(({ node }) => node.party.keys().length === KEYS.length),
     );
     const { clusterId } = ada.node.roster.view;
-    const list = toBase64(encodeSignedList(firstList([admin('admin')], { clusterId })));
+    const list = encodeSignedList(firstList([admin('admin')], { clusterId })).toBase64();
     for (const host of hosts) await host.call('POST', '/v1/access/init', { list });
   }
 
@@ -115,7 +114,7 @@ export class Services {
       assert.equal(opened.plaintext, plaintext);
     },
     certificates: async (host) => {
-      const csr = toBase64(testCsr([`host-${this.#count++}.lab`]));
+      const csr = testCsr([`host-${this.#count++}.lab`]).toBase64();
       const { serial } = await host.call<{ serial: string }>('POST', '/v1/ca/tls/certificates', {
         csr,
         ...TIMEOUT,
@@ -134,7 +133,7 @@ export class Services {
       assert(current !== undefined, 'there is no list');
       const users = [admin('admin'), user(`user-${this.#count++}`)];
       const list = signedBy(nextList([current], { users }), 'admin');
-      await host.call('POST', '/v1/access', { list: toBase64(encodeSignedList(list)) });
+      await host.call('POST', '/v1/access', { list: encodeSignedList(list).toBase64() });
       await this.#cluster.until('the honest hosts serve the new list', () =>
         [ada, ben].every(({ node }) => node.accessLists.serving().serial === list.list.serial),
       );

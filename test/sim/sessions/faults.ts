@@ -22,7 +22,7 @@ import type { World } from './world.ts';
 export function scheduleChaos(world: World): void {
   const { plan, rng } = world;
   world.peaceful = false;
-  for (let at = rng.exponential(plan.everyMs); at < plan.chaosMs; ) {
+  for (let at = rng.exponential(plan.everyMs); at < plan.chaosMs;) {
     world.at(at, () => injectFault(world, pickWeighted(rng, plan.faults)));
     at += rng.exponential(plan.everyMs);
   }

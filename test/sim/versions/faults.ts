@@ -13,7 +13,7 @@ import type { World } from './world.ts';
 export function scheduleFaults(world: World): void {
   const { plan, rng } = world;
   world.peaceful = false;
-  for (let at = rng.exponential(plan.everyMs); at < plan.faultsMs; ) {
+  for (let at = rng.exponential(plan.everyMs); at < plan.faultsMs;) {
     world.at(at, () => inject(world, pickWeighted(rng, plan.faults)));
     at += rng.exponential(plan.everyMs);
   }

@@ -52,7 +52,7 @@ export function purgedAmong(versions: readonly Version[]): ReadonlySet<Version> 
 function mainlineOf(latest: Version, versions: readonly Version[]): readonly Version[] {
   const byId = new Map(versions.map((version) => [version.id, version]));
   const mainline = [latest];
-  for (let at = latest; at.parents[0] !== undefined; ) {
+  for (let at = latest; at.parents[0] !== undefined;) {
     const parent = byId.get(at.parents[0]);
     if (parent === undefined) throw new Error(`a parent of version ${at.seq} is missing`);
     mainline.unshift(parent);

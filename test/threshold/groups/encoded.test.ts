@@ -1,7 +1,7 @@
 /** Differential tests of the WebAssembly group arithmetic against the noble-curves library. */
 import { ed25519, ristretto255 } from '@noble/curves/ed25519.js';
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodedSecp256k1, verifyBip340 } from '../../../src/threshold/groups/encoded-secp256k1.ts';
 import {
@@ -20,17 +20,17 @@ describe.each([
   const edges = [1n, 2n, 8n, Fn.ORDER - 1n, Fn.ORDER >> 1n];
   const multiple = (n: bigint): Uint8Array => Point.BASE.multiply(n).toBytes();
 
-  it('multiplies the generator like noble-curves', () => {
+  it('multiplies the generator like noble-curves', async () => {
     const same = (n: bigint): void => {
       expect(encoded.multiplyBase(Fn.toBytes(n))).toEqual(multiple(n));
     };
     for (const n of edges) same(n);
-    fc.assert(fc.property(scalars, same), { numRuns: 50 });
+    await fc.assert(fc.property(scalars, same), { numRuns: 50 });
   });
 
-  it('adds points like noble-curves, even if the sum is the identity', () => {
+  it('adds points like noble-curves, even if the sum is the identity', async () => {
     const list = fc.array(scalars, { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(list, list, (sums, factors) => {
         const points = factors.map((n) => (n * 3n) % Fn.ORDER);
         const found = encoded.combine(
@@ -77,9 +77,9 @@ describe('BIP 340 signatures', () => {
   const [secret, other] = [Fn.toBytes(1234n), Fn.toBytes(4321n)];
   const publicKey = schnorr.getPublicKey(secret);
 
-  it('verify as in noble-curves for messages of any length', () => {
+  it('verify as in noble-curves for messages of any length', async () => {
     const message = fc.uint8Array({ maxLength: 100 });
-    fc.assert(
+    await fc.assert(
       fc.property(message, fc.nat(63), fc.nat(7), (text, byte, bit) => {
         const signature = schnorr.sign(text, secret);
         expect(verifyBip340(publicKey, text, signature)).toBe(true);

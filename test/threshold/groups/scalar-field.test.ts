@@ -3,7 +3,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { p256 } from '@noble/curves/nist.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { numberToBytesBE, numberToBytesLE } from '@noble/curves/utils.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
 import { limbField } from '../../../src/threshold/groups/limb-field.ts';
@@ -39,13 +39,13 @@ describe.each([
     expect(actual.map(toHex)).toEqual(expected.map(toHex));
   }
 
-  it('add, subtract and multiply, without changing the operands', () => {
+  it('add, subtract and multiply, without changing the operands', async () => {
     for (const a of edges) for (const b of edges) expectOperations(a, b);
     const scalars = integers(32).map((n) => n % q);
-    fc.assert(fc.property(scalars, scalars, expectOperations), { numRuns: 1_000 });
+    await fc.assert(fc.property(scalars, scalars, expectOperations), { numRuns: 1_000 });
   });
 
-  it.each([32, 48, 64])('reduce %i bytes', (length) => {
+  it.each([32, 48, 64])('reduce %i bytes', async (length) => {
     const expectReduced = (n: bigint): void =>
       expect(toHex(field.reduce(encode(n, length)))).toBe(toHex(encode(n % q)));
     const max = 256n ** BigInt(length) - 1n;
@@ -55,7 +55,7 @@ describe.each([
       // A residue near 0 or q is the hardest case for the final subtraction.
       expectReduced((n - (n % q) + residue) & max);
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 
   it('refuse operands of the wrong length', () => {

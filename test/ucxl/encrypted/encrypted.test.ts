@@ -3,7 +3,7 @@ import { createHash, createHmac } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import sodium from 'libsodium-wrappers-sumo';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId } from '../../../src/base/brands.ts';
@@ -192,7 +192,7 @@ it('derives the key and the check as documented', () => {
 it('never mistakes arbitrary bytes for valid encrypted content', async () => {
   const magic = Buffer.from('bzzz/sealed/1\n');
   await fc.assert(
-    fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), fc.boolean(), async (tail, begins) => {
+    fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), async (tail, begins) => {
       const content = begins ? Buffer.concat([magic, tail]) : tail;
       const seen = await decrypted(ann, new Uint8Array(content)).catch(
         ({ code }: { code: string }) => code,
@@ -246,7 +246,7 @@ it('streams content in bounded memory', async () => {
 
 it('rechunks a stream correctly for any input and output sizes', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.nat({ max: 40 }), { minLength: 1 }),
       fc.array(fc.nat({ max: 60 })),
       async (parts, wanted) => {

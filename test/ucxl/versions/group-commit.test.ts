@@ -20,7 +20,7 @@ import { memoryKeyValue } from '../../support/world.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const pinOf = (text: string): string => contentPin(utf8Bytes(text));
-const nextTurn = (): Promise<void> => new Promise(setImmediate);
+const nextTurn = (): Promise<void> => new Promise((done) => setImmediate(done));
 const times = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
 /** Writes each text at its own address, all at once. */

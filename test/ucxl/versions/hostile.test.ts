@@ -140,7 +140,7 @@ describe('a host that receives a huge request', () => {
     }
     const { peerId } = await testSigner('b');
     let given = 0;
-    for (let at = 0; at < pins.length; ) {
+    for (let at = 0; at < pins.length;) {
       const wants = encodeGetRequest({ ids: [], pins: pins.slice(at) });
       const response = await lan.ask(peerId, host, TOPICS.get, wants);
       expect(response.length).toBeLessThan(524_288 + 33_000);

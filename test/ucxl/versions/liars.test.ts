@@ -20,7 +20,7 @@ const yields = async (count = 50): Promise<void> => {
 async function partitioned(isEnabled?: () => boolean) {
   const lan = new TestLan();
   lans.push(lan);
-  lan.latency = () => new Promise(setImmediate);
+  lan.latency = () => new Promise((done) => setImmediate(done));
   const host = await lan.add('host', isEnabled && { isEnabled });
   const [liar, honest] = [await lan.add('liar'), await lan.add('honest')];
   lan.cut = () => true;

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { openStore } from '../../../src/storage/store.ts';
@@ -82,7 +82,7 @@ describe('discover', () => {
     });
     const some = fc.uniqueArray(address, { minLength: 20, maxLength: 80, selector: series });
     await fc.assert(
-      fc.asyncProperty(some, wanted, async (addresses, pattern) => {
+      fc.property(some, wanted, async (addresses, pattern) => {
         const index = new Index(addresses.map((one) => recordOf(series(one))));
         const found = (await all(index, series(pattern))).flat();
         const right = addresses.filter((one) => matchesPattern(pattern, one)).map(series);

@@ -41,7 +41,7 @@ import {
 export const CLUSTER = 'ab'.repeat(32) as ClusterId;
 export const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 
-const nextTurn = (): Promise<void> => new Promise(setImmediate);
+const nextTurn = (): Promise<void> => new Promise((done) => setImmediate(done));
 
 /** Wraps a store so that all access fails once the process is killed. */
 function killable(kv: KeyValue, lifecycle: { readonly isOver: boolean }): KeyValue {

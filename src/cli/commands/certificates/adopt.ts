@@ -3,7 +3,6 @@
  * checks all files, proposes the key change, and then uploads the files. Each step is idempotent.
  * @module
  */
-import { toBase64 } from '../../../base/base64.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { adoptChain, checkEarlierLists, readEarlierList } from '../../../ca/key/adoption.ts';
@@ -182,7 +181,7 @@ async function upload(
   const send = (verb: 'chain' | 'import', all: readonly Uint8Array[]) =>
     client.invoke(`POST /v1/ca/:key/${verb}`, {
       params: { key: key.keyId },
-      json: { certificates: all.map((one) => toBase64(one)) },
+      json: { certificates: all.map((one) => one.toBase64()) },
     });
   if (chain !== undefined) await send('chain', chain.certificates);
   const largest = issued.reduce((most, { length }) => Math.max(most, length), 1);
@@ -225,7 +224,7 @@ export async function adopt(
   // Certificates may have been revoked while the change was waiting for approval.
   const latest = isX509Key(key) ? (await readCopy(client, key)).lists : [];
   for (const { encoded } of [...adoption.lists, ...latest]) {
-    const json = { list: toBase64(encoded) };
+    const json = { list: encoded.toBase64() };
     await client.invoke('POST /v1/ca/:key/lists', { params: { key: key.keyId }, json });
   }
   // The chain follows the lists, because holders sign no list until they have it.

@@ -5,7 +5,6 @@
  */
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
-import { toBase64 } from '../../../base/base64.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { SshReader } from '../../../base/ssh-wire.ts';
@@ -126,7 +125,7 @@ export async function issueSsh(context: Context, name: string, options: SshOptio
   const [principals, critical] = [textsOf(fields.principals), textsOf(fields.critical)];
   const scope = [principals.join(','), ...critical].join(' ');
   const comment = `${identity} as ${scope} (bzzz CA ${ca.key.name} ${ca.key.keyId.slice(0, 8)})`;
-  const text = `${new SshReader(certificate).text()} ${toBase64(certificate)} ${comment}\n`;
+  const text = `${new SshReader(certificate).text()} ${(certificate).toBase64()} ${comment}\n`;
   const file = subject instanceof AgentKey ? undefined : subject.file;
   const warnings = [
     ...clocks,

@@ -183,7 +183,11 @@ async function prepareTarget(
   files: readonly string[],
 ): Promise<void> {
   const problems: Problem[] = [];
-  const check = async (file: string, kind: Kind, inspect = lstat): Promise<void> => {
+  const check = async (
+    file: string,
+    kind: Kind,
+    inspect: (path: string) => Promise<Stats> = lstat,
+  ): Promise<void> => {
     const reason = await inspect(file).then(
       (info) => obstacle(info, kind),
       // A parent that is not a directory has been reported already.

@@ -4,7 +4,6 @@
  * @module
  */
 import type { Subject } from '../../../access/statements.ts';
-import { toBase64 } from '../../../base/base64.ts';
 import { counted } from '../../../base/counted.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { ageIdentity } from '../../../formats/age-key.ts';
@@ -86,8 +85,8 @@ function remoteKey(
         const batch = all.slice(start, start + LIMITS.ageStanzas);
         const shares = batch.map(({ share }) => share);
         const stanzas = batch.map(({ share, body }) => ({
-          share: toBase64(share),
-          body: toBase64(body),
+          share: share.toBase64(),
+          body: body.toBase64(),
         }));
         const { fileKey } = await askHolders(context, key, client, shares, (serverMs, timeoutMs) =>
           client.invoke('POST /v1/decrypt/age', {
@@ -100,7 +99,11 @@ function remoteKey(
       return undefined;
     },
     async open({ bytes, header: { label, U }, associatedData }) {
-      const json = { ciphertext: toBase64(bytes), label, associatedData: toBase64(associatedData) };
+      const json = {
+        ciphertext: bytes.toBase64(),
+        label,
+        associatedData: associatedData.toBase64(),
+      };
       const { plaintext } = await askHolders(context, key, client, [U], (serverMs, timeoutMs) =>
         client.invoke('POST /v1/decrypt', {
           json: { key: nameOrId, ...json, timeoutMs: serverMs },

@@ -3,7 +3,6 @@
  * @module
  */
 
-import { toBase64 } from '../../../base/base64.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
@@ -95,7 +94,7 @@ async function transitCiphertext(
     { label, plaintext, associatedData: data },
     { bytes: hostRandom },
   );
-  return Buffer.from(`vault:v${key.transitVersion ?? 1}:${toBase64(ciphertext)}\n`);
+  return Buffer.from(`vault:v${key.transitVersion ?? 1}:${(ciphertext).toBase64()}\n`);
 }
 
 export async function encrypt(

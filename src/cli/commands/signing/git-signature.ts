@@ -9,7 +9,6 @@ import { createHash } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
-import { toBase64 } from '../../../base/base64.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { type ErrorCode, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
@@ -144,10 +143,10 @@ export async function gitSign(context: Context, argv: readonly string[]): Promis
   const request = client.invoke('POST /v1/sign', {
     json: {
       key: key.keyId,
-      message: toBase64(message),
+      message: message.toBase64(),
       encoding: 'base64',
       timeoutMs: SIGN_MS,
-      ...(text.length > LIMITS.signMessageBytes ? {} : { shown: toBase64(text) }),
+      ...(text.length > LIMITS.signMessageBytes ? {} : { shown: text.toBase64() }),
     },
     // `findClusterKey` compared it with the user's file. The ID is only the host's claim.
     headers: { [PUBLIC_KEY_HEADER]: key.publicKey },

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { toBase64 } from '../../../base/base64.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { PUBLIC_KEY_HEADER } from '../../../client/key-selection.ts';
@@ -105,8 +104,8 @@ export async function requestSignature(
           key,
           fresh,
           encoding: 'base64',
-          message: toBase64(octets),
-          ...(preimage === undefined ? {} : { shown: toBase64(preimage) }),
+          message: octets.toBase64(),
+          ...(preimage === undefined ? {} : { shown: preimage.toBase64() }),
           ...(file === undefined ? {} : { share: await readShare(client, file) }),
         };
   const request = retryAcrossRestarts(context, waitMs, (server) => {

@@ -9,7 +9,6 @@ import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { formatHistory, parseHistory } from '../../../access/history-file.ts';
 import { decodeSignedList, encodeSignedList, type SignedList } from '../../../access/list.ts';
-import { toBase64 } from '../../../base/base64.ts';
 import type { ClusterId, KeyId } from '../../../base/brands.ts';
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { field } from '../../../base/codec.ts';
@@ -70,7 +69,7 @@ export const noList = (): BzzzError =>
     hint: 'run `bzzz access init NAME --ssh-key FILE` on each host',
   });
 
-export const listRequest = (list: SignedList) => ({ list: toBase64(encodeSignedList(list)) });
+export const listRequest = (list: SignedList) => ({ list: encodeSignedList(list).toBase64() });
 
 type ListDecoder = (base64: string) => SignedList;
 

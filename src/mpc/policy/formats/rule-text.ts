@@ -170,7 +170,7 @@ export function parseRule(text: string, label = 'the signing rule'): FormatRule 
     throw invalidRule(`unknown format ${quote(sanitizeText(format), 80)}${at(0)}`, why, hint);
   }
   const limits: (readonly [string, string])[] = [];
-  for (let end = colon; end >= 0; ) {
+  for (let end = colon; end >= 0;) {
     const start = end + 1;
     end = text.indexOf(',', start);
     limits.push(parseLimit(format, text.slice(start, end < 0 ? undefined : end), at(start)));

@@ -38,13 +38,7 @@ const REASON_LENGTH = 512;
 const TRANSIENT: readonly ErrorCode[] = ['PEER_UNREACHABLE', 'TIMEOUT', 'BUSY', 'DRAINING'];
 
 type Status =
-  | 'unavailable'
-  | 'starting'
-  | 'waiting'
-  | 'limited'
-  | 'answered'
-  | 'refused'
-  | 'faulty';
+  'unavailable' | 'starting' | 'waiting' | 'limited' | 'answered' | 'refused' | 'faulty';
 
 interface HolderState {
   readonly peerId: PeerId;

@@ -39,8 +39,7 @@ export interface DecryptMessage {
 }
 
 export type RequestMessage =
-  | DecryptMessage
-  | { readonly type: 'finished'; readonly requestId: RequestId };
+  DecryptMessage | { readonly type: 'finished'; readonly requestId: RequestId };
 
 export type ResponseMessage =
   | { readonly type: 'partials'; readonly partials: readonly PartialResult[] }

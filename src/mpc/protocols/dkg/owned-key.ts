@@ -45,7 +45,7 @@ export async function ensureOwnedKey(
   const deadline = clock.now() + timeoutOf(request.timeoutMs, options);
   const { creation, list } = await admitCreation(statement, deps);
   const owner = ownershipFor(name, creation, self, list, clock.wallMs());
-  for (let attempts = 0; ; ) {
+  for (let attempts = 0; ;) {
     throwIfAborted(signal);
     const existing = findOwned(name, owner, context);
     if (existing !== undefined) return existing;

@@ -56,7 +56,7 @@ export class Proposer {
   constructor(deps: ProposerDeps) {
     this.#deps = deps;
     this.#task = new Task(deps.clock, async ({ signal, sleep, wait }) => {
-      for (let backoffMs = 0; !signal.aborted; ) {
+      for (let backoffMs = 0; !signal.aborted;) {
         const before = deps.ballots.all.filter(({ hasProposal }) => hasProposal);
         if (before.length === 0) {
           backoffMs = 0;

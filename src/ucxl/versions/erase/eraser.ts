@@ -56,7 +56,7 @@ export class Eraser {
   constructor(deps: EraserDeps) {
     this.#deps = deps;
     this.#task = new Task(deps.clock, async ({ signal, sleep, wait }) => {
-      for (let failures = 0; !signal.aborted; ) {
+      for (let failures = 0; !signal.aborted;) {
         try {
           if (failures > 0) await deps.reserve?.prepareDeletion();
           await this.#round(signal);

@@ -227,7 +227,7 @@ export class Purges {
   /** Yields versions with their offsets, and skips corrupt ones. */
   async *#feed(from: number, end: number): AsyncGenerator<readonly [Version, number]> {
     const { store, nextTurn } = this.#deps;
-    for (let n = from; n < end; ) {
+    for (let n = from; n < end;) {
       const batch = await readBatch(store, n, Math.min(BATCH_SIZE, end - n));
       for (const [i, version] of batch.entries()) yield [version, n + i];
       n += Math.max(1, batch.length);

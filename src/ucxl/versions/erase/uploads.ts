@@ -98,7 +98,7 @@ export class Uploads {
   constructor(deps: UploadsDeps) {
     this.#deps = deps;
     this.#task = new Task(deps.clock, async ({ signal, wait }) => {
-      for (let rounds = 0; !signal.aborted; ) {
+      for (let rounds = 0; !signal.aborted;) {
         const isDone = await this.#resolveAll(signal);
         rounds = isDone ? 0 : rounds + 1;
         await wait(isDone ? undefined : backoff(rounds, RETRY_MS.first, RETRY_MS.max));

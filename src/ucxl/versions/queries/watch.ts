@@ -177,7 +177,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
 
   async *#replay(from: number, end: number): AsyncGenerator<WatchedVersion, void, undefined> {
     const { store, nextTurn, signal } = this.#deps;
-    for (let n = from; n < end && !signal.aborted; ) {
+    for (let n = from; n < end && !signal.aborted;) {
       const batch = await readBatch(store, n, Math.min(BATCH_SIZE, end - n));
       // Skip a corrupt version, or a resuming client would get stuck on it again.
       if (batch.length === 0) this.#next = ++n;

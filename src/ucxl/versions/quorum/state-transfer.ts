@@ -288,7 +288,7 @@ export class StateTransfer {
   async #copyBallots(peer: PeerId, signal: AbortSignal): Promise<void> {
     const { direct, ballots, clock } = this.#deps;
     const endMs = clock.now() + BALLOTS_TIMEOUT_MS;
-    for (let after = ''; clock.now() < endMs; ) {
+    for (let after = ''; clock.now() < endMs;) {
       const { page } = await unlessAborted(signal, transferRpc.call(direct, peer, { after }));
       if (page === undefined) throw syncDisabled();
       for (const ballot of page.ballots) await ballots.adopt(peer, ballot);

@@ -134,7 +134,7 @@ export class SmallContentFetcher {
   async #hasAny(peer: PeerId, wants: readonly Want[], signal: AbortSignal): Promise<boolean> {
     const client = new VersionSyncClient(this.#deps, peer, signal);
     const pins = wants.map(({ pin }) => pin);
-    for (let at = 0; at < pins.length; ) {
+    for (let at = 0; at < pins.length;) {
       const { contents, done } = await client.get({ ids: [], pins: pins.slice(at) });
       if (contents.some((bytes) => pins.includes(contentPin(bytes)))) return true;
       at += done;
@@ -234,7 +234,7 @@ export class SmallContentFetcher {
     const authors = new Map(wanted.map(({ pin, by }) => [pin, by]));
     const pins = [...authors.keys()];
     const found = new Set<string>();
-    for (let at = 0; at < pins.length && this.#hasDiskRoom; ) {
+    for (let at = 0; at < pins.length && this.#hasDiskRoom;) {
       const response = await client.get({ ids: [], pins: pins.slice(at, at + MAX_WANTS) });
       const { overQuota } = await contents.put(response.contents, authors, 'replica');
       for (const bytes of response.contents) {
@@ -266,7 +266,7 @@ export class SmallContentFetcher {
       const limit = progressDeadline(clock, { idleMs: PEER_TIMEOUT_MS }, signal);
       try {
         const client = new VersionSyncClient(this.#deps, peer, limit.signal);
-        for (let at = 0; at < wanted.length; ) {
+        for (let at = 0; at < wanted.length;) {
           const response = await client.get({ ids: [], pins: wanted.slice(at) });
           for (const bytes of response.contents) {
             const pin = contentPin(bytes);

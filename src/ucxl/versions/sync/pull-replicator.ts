@@ -218,7 +218,7 @@ export class PullReplicator {
 
   /** Yields the versions that the peer has, in the order of `ids`. */
   async *#get(client: VersionSyncClient, ids: readonly VersionId[]): AsyncGenerator<Batch> {
-    for (let at = 0; at < ids.length; ) {
+    for (let at = 0; at < ids.length;) {
       const batch = ids.slice(at, at + MAX_WANTS);
       const { done, versions } = await client.get({ ids: batch, pins: [] });
       const covered = new Set(batch.slice(0, done));

@@ -2,7 +2,7 @@
  * Differential test cases for OpenPGP, built packet by packet: a table of defects, and random key
  * histories.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Case, concat, type Outcome } from './case.ts';
 import {
   created,
@@ -326,7 +326,7 @@ const rarely = <T>(one: fc.Arbitrary<T>): fc.Arbitrary<readonly T[]> =>
  * Generates keys with random self-signatures and revocations before and after a signature on day
  * 50.
  */
-export function randomCases(count: number, seed: number): readonly Case[] {
+export async function randomCases(count: number, seed: number): Promise<readonly Case[]> {
   const plans = fc.record({
     direct: rarely(selfSignature),
     first: history,
@@ -338,7 +338,11 @@ export function randomCases(count: number, seed: number): readonly Case[] {
     bySubkey: fc.boolean(),
   });
   const [key, sub] = [new Key(), new Key()];
-  return fc.sample(plans, { numRuns: count, seed, unbiased: true }).map((plan, i) => ({
+  const sampled = await fc.sample<typeof plans extends fc.Arbitrary<infer Plan> ? Plan : never>(
+    plans,
+    { numRuns: count, seed, plugins: [fc.unbiased()] },
+  );
+  return sampled.map((plan, i) => ({
     name: `history ${i} of seed ${seed}`,
     key: concat(
       key.primary,

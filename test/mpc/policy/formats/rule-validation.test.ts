@@ -2,7 +2,7 @@
  * Tests the validation and display of rules from a faulty host, which can send structures that the
  * rule parser would never produce.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ruleText, validateRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import type { FormatRule } from '../../../../src/mpc/types.ts';
@@ -42,14 +42,14 @@ describe('ruleText', () => {
     );
   });
 
-  it('never gives two different rules the same text', () => {
+  it('never gives two different rules the same text', async () => {
     const part = fc.string({ unit: fc.constantFrom(...'a,=:"\\'), maxLength: 3 });
     const rules = fc.record({
       form: part,
       limits: fc.array(fc.tuple(part, part), { maxLength: 2 }),
     });
     const seen = new Map<string, string>();
-    for (const one of fc.sample(rules, { numRuns: 20_000, seed: 1 })) {
+    for (const one of await fc.sample(rules, { numRuns: 20_000, seed: 1 })) {
       const [text, structure] = [ruleText(one), JSON.stringify(one)];
       expect(seen.get(text) ?? structure).toBe(structure);
       seen.set(text, structure);

@@ -1,7 +1,7 @@
 /**
  * Tests the arbiter, which uses leases to pick one of several sessions for the same request (S6).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   millis,
@@ -143,7 +143,7 @@ describe('the arbiter', () => {
     expect([...decided.values()]).toEqual([undefined, undefined]);
   });
 
-  it('runs exactly one session per request after any sequence of events', () => {
+  it('runs exactly one session per request after any sequence of events', async () => {
     const events = fc.array(
       fc.record({
         type: fc.constantFrom('opened', 'released', 'gone', 'ended', 'tick'),
@@ -153,7 +153,7 @@ describe('the arbiter', () => {
       }),
       { maxLength: 40 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(events, (list) => {
         const { feed, told: decided, recheck } = testArbiter();
         let now = 0;

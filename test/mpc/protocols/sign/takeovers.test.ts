@@ -22,7 +22,7 @@ class Pauses {
 
   constructor(rng: Rng, longestMs: number) {
     const all: { from: number; to: number }[] = [];
-    for (let from = rng.between(0, 800); from < 5_000; ) {
+    for (let from = rng.between(0, 800); from < 5_000;) {
       const to = from + rng.between(0, longestMs);
       all.push({ from, to });
       from = to + rng.between(50, 800);
