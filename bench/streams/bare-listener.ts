@@ -2,7 +2,7 @@
  * An idle libp2p host, used as a baseline for a daemon: `bare-listener.ts PORT PROTOCOL`. It
  * accepts as many streams of PROTOCOL as a daemon does.
  */
-import { noise } from '@chainsafe/libp2p-noise';
+import { noise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';

@@ -40,12 +40,6 @@ export interface UpdateReport {
   readonly optional: readonly string[];
 }
 
-/**
- * The continuation of `@chainsafe/libp2p-noise`, and the only place where its fixes appear. It is a
- * development dependency, but is checked like a runtime package.
- */
-const WATCHED = '@libp2p/noise';
-
 const QUERY_TIMEOUT_MS = 300_000;
 const MAX_NAMED = 3;
 const STABLE = /^\d+\.\d+\.\d+$/;
@@ -68,12 +62,10 @@ const releaseLine = ({ name, version }: QueriedPackage): string =>
  * Requires the newest patch release of each package, and the newest minor release of Node.js, whose
  * security fixes appear only there. An indirect package must move only as far as its dependents
  * allow.
- * @param packages all runtime packages and {@link WATCHED}, but no other development package.
+ * @param packages all runtime packages and no development package.
  */
 export function reportUpdates(packages: readonly QueriedPackage[]): UpdateReport {
-  const shipped = new Set(
-    packages.flatMap(({ name, location }) => (name === WATCHED ? [] : location)),
-  );
+  const shipped = new Set(packages.map(({ location }) => location));
   const blocking = new Set<string>();
   const optional = new Set<string>();
   const unlisted = new Set<string>();
@@ -112,8 +104,7 @@ export function checkUpdates(project: string): UpdateReport {
   const cache = mkdtempSync(join(tmpdir(), 'bzzz-updates-'));
   try {
     // The first selector fills in `queryContext`, and the second keeps the packages that it drops.
-    const checked = `:is(.prod, [name="${WATCHED}"])`;
-    const query = ['query', `${checked}:outdated(out-of-range), ${checked}`, '--package-lock-only'];
+    const query = ['query', '.prod:outdated(out-of-range), .prod', '--package-lock-only'];
     const { status, signal, error, stdout } = spawnSync(
       'npm',
       [...query, `--cache=${cache}`, '--no-update-notifier'],

@@ -8,6 +8,7 @@
 import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError } from '../base/errors.ts';
 import { OPERATION_HEADER, OPERATION_ID } from '../base/token-text.ts';
+import { bytesOf } from './arguments.ts';
 import type { Call, HostChoice, RunCall } from './dispatcher.ts';
 import { toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
@@ -54,7 +55,7 @@ export class Signatures {
  */
 async function cacheKey(prefix: string, message: Uint8Array): Promise<string | undefined> {
   const hash = await globalThis.crypto?.subtle?.digest('SHA-256', new Uint8Array(message));
-  return hash && `${prefix} ${(new Uint8Array(hash)).toBase64()}`;
+  return hash && `${prefix} ${new Uint8Array(hash).toBase64()}`;
 }
 
 const newOperationId = (): string => toHex(crypto.getRandomValues(new Uint8Array(16)));
@@ -71,7 +72,7 @@ function signCall(
   const json = {
     key,
     message: isJson ? message.toBase64() : '',
-    shown: shown?.toBase64(),
+    shown: shown && bytesOf('shown message', shown).toBase64(),
     encoding: 'base64',
     fresh,
     share,

@@ -9,7 +9,6 @@
  * @module
  */
 
-import { noise } from '@chainsafe/libp2p-noise';
 import { type GossipSub, type GossipsubOpts, gossipsub, StrictSign } from '@libp2p/gossipsub';
 import { type Identify, identify } from '@libp2p/identify';
 import type {
@@ -23,6 +22,7 @@ import type {
   TypedEventTarget,
 } from '@libp2p/interface';
 import { type KadDHT, type KadDHTInit, kadDHT } from '@libp2p/kad-dht';
+import { noise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';

@@ -15,6 +15,10 @@ describe('the DAG-CBOR codec', () => {
     expect(encode({ b: good.b, n: 7, v: 1 })).toEqual(encode(good));
   });
 
+  it('keeps a byte order mark at the start of a text', () => {
+    expect(decode('x', z.string(), encode('\ufeffa'), 100)).toBe('\ufeffa');
+  });
+
   it('rejects oversized input, unknown fields, wrong lengths and wrong types, naming the field', () => {
     expect(() => decode('thing', schema, encode(good), 5)).toThrow(
       /thing: size of \d+ bytes exceeds the limit of 5$/,

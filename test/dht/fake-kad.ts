@@ -95,7 +95,12 @@ export class FakeNetwork {
       providers,
       get: async function* () {},
       network: { sendRequest, sendMessage: sendRequest, timeout: { getTimeoutSignal() {} } },
-      rpc: { handlers: { [MessageType.PUT_VALUE]: handler, [MessageType.GET_VALUE]: handler } },
+      rpc: {
+        handlers: {
+          [MessageType.PUT_VALUE]: { ...handler, selectors: {} },
+          [MessageType.GET_VALUE]: handler,
+        },
+      },
     } as unknown as KadDHT;
   }
 

@@ -171,7 +171,7 @@ describe("a record whose key differs from the message's key", () => {
   const bait = RULES.key('n', 'bait');
   const victim = RULES.key('n', 'victim');
 
-  it('validated: is rejected unless it is valid for the inner key', async () => {
+  it('validated: is rejected', async () => {
     await ours[0]!.store.put('n', 'victim', sequence('victim', 1));
     const swapped = pack(victim, sequence('bait', 99));
     expect(await sendPut(ours[0]!, ours[1]!, bait, swapped)).toBe('refused');

@@ -5,10 +5,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { noise } from '@chainsafe/libp2p-noise';
 import { identify } from '@libp2p/identify';
 import { type Libp2p, type PeerId as Libp2pPeerId, serviceCapabilities } from '@libp2p/interface';
 import { type KadDHT, type KadDHTInit, kadDHT, type QueryEvent } from '@libp2p/kad-dht';
+import { noise } from '@libp2p/noise';
 import { Libp2pRecord } from '@libp2p/record';
 import { tcp } from '@libp2p/tcp';
 import { LevelDatastore } from 'datastore-level';

@@ -3,8 +3,8 @@
  * test of a stock package fails after an update, its workaround is obsolete.
  */
 import { Socket } from 'node:net';
-import { noise } from '@chainsafe/libp2p-noise';
 import type { MessageStream, Stream } from '@libp2p/interface';
+import { noise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';

@@ -1,9 +1,8 @@
 /**
- * Checks our Noise ciphers against a second implementation of the protocol, `@libp2p/noise`.
+ * Checks our Noise ciphers against those of `@libp2p/noise`.
  */
 import { randomBytes } from 'node:crypto';
-import { noise } from '@chainsafe/libp2p-noise';
-import { noise as referenceNoise } from '@libp2p/noise';
+import { noise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
@@ -15,7 +14,7 @@ import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
 const PROTOCOL = '/test/echo/1';
 const ENCRYPTERS = {
   bzzz: [withWriteCoalescing(noise({ crypto: noiseCrypto() }))],
-  reference: [withWriteCoalescing(referenceNoise())],
+  reference: [withWriteCoalescing(noise())],
 } satisfies Record<string, Libp2pOptions['connectionEncrypters']>;
 
 async function host(version: keyof typeof ENCRYPTERS) {

@@ -3,8 +3,8 @@
  * roster.
  */
 
-import { noise } from '@chainsafe/libp2p-noise';
 import type { Libp2p, Stream } from '@libp2p/interface';
+import { noise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';

@@ -219,7 +219,7 @@ async function dialAddress(
 }
 
 /**
- * Node.js 24.24 fails a request with "socket hang up" if its socket has unread bytes, because they
+ * Node.js fails a request with "socket hang up" if its socket has unread bytes, because they
  * could be a stray response to an earlier request. It looks below TLS, so it also counts the session
  * tickets that a TLS 1.3 server sends after the handshake. They can arrive at any time, and no public
  * API turns the check off. This skips it until the connection has carried a response.

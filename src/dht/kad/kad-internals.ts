@@ -37,7 +37,8 @@ export interface KadInternals {
   };
   readonly rpc: {
     readonly handlers: {
-      PUT_VALUE: Handler;
+      /** The handler refuses a value if one of its `selectors` prefers the stored one. */
+      PUT_VALUE: Handler & { readonly selectors?: object };
       /** The handler gets the peers that it lists in its response from `peerRouting`. */
       GET_VALUE: Handler & { readonly peerRouting?: { readonly getClosestPeersOffline: unknown } };
     };
@@ -82,6 +83,7 @@ export function internalsOf(dht: KadDHT): KadInternals {
   for (const [name, method] of Object.entries(methods)) {
     assert(typeof method === 'function', `kad-dht must have the method ${name}`);
   }
+  assert(rpc.handlers.PUT_VALUE.selectors !== undefined, 'kad-dht must have selectors for writes');
   checked.add(dht);
   return internals;
 }

@@ -17,8 +17,7 @@ const MAX_TEXT = 128;
 
 /**
  * Parses a CID for use in a provider record.
- * @throws BAD_MESSAGE if it is not a CID or its hash is not SHA-256. Peers silently ignore provider
- * records with other hashes (kad-dht 16, rpc/handlers/add-provider.ts).
+ * @throws BAD_MESSAGE if it is not a CID or its hash is not SHA-256.
  */
 export function providableCid(text: string): CID {
   const cid = text.length <= MAX_TEXT ? parse(text) : undefined;

@@ -59,7 +59,7 @@ export function minisignText(
   const line = Buffer.concat([HASHED, keyIdOf(publicKey), signature]).toBase64();
   return (
     `${UNTRUSTED}signature from key ${keyName}\n${line}\n` +
-    `${TRUSTED}${comment}\n${(commentSignature).toBase64()}\n`
+    `${TRUSTED}${comment}\n${commentSignature.toBase64()}\n`
   );
 }
 

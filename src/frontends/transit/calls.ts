@@ -142,7 +142,7 @@ export const signWith = (key: string): Verb =>
       toData({ suite, signature }) {
         const raw = Buffer.from(signature, 'hex');
         const encoded = isEcdsaSuite(suite) ? signatureToDer(raw) : raw;
-        return { signature: `vault:v1:${(encoded).toBase64()}`, key_version: 1 };
+        return { signature: `vault:v1:${encoded.toBase64()}`, key_version: 1 };
       },
     }),
   });

@@ -4,8 +4,8 @@
  * cipher object and several buffers per message, and collecting them costs more than the cipher.
  * @module
  */
-import type { ICryptoInterface } from '@chainsafe/libp2p-noise';
-import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto';
+import type { ICryptoInterface } from '@libp2p/noise';
+import { defaultCrypto } from '@libp2p/noise/crypto';
 import { nativeSodium } from '../../base/native-sodium.ts';
 import { noteDeadBuffer } from '../../system/dead-buffers.ts';
 import { ciphertextBuffer } from './write-coalescing.ts';

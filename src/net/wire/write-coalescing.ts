@@ -1,10 +1,6 @@
 /**
- * Write coalescing: sends a Noise message with one system call. It is installed by wrapping
- * the Noise encrypter.
- *
- * js-libp2p writes the length prefix of each encrypted message separately, and every yamux frame is
- * such a message. With Nagle's algorithm off, each write is its own packet and may wake the peer
- * for two bytes. The system call is most of the cost of a small message.
+ * Write coalescing: sends a small Noise message and its length prefix as one buffer, which the socket
+ * writes without gathering. It is installed by wrapping the Noise encrypter.
  *
  * For a large message, mapping a new buffer costs as much as the cipher. Its buffer is therefore
  * reused if the kernel takes the whole message at once.
@@ -15,7 +11,7 @@ import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
 import { noteDeadBuffer } from '../../system/dead-buffers.ts';
 import { MAX_NOISE_MESSAGE_BYTES, readWithoutErrors } from './noise-reads.ts';
 
-/** Copying a larger message costs about as much as the second write. */
+/** A larger message is not worth copying. */
 const MAX_COPY_BYTES = 16_384;
 
 /** The buffer of the latest large message. */
@@ -57,11 +53,9 @@ function coalesceWrites(connection: MessageStream): void {
     // `subarray` joins the parts of a list.
     if (data.byteLength <= MAX_COPY_BYTES) return send(data.subarray());
     if (!(socket instanceof Socket) || data instanceof Uint8Array) return send(data);
-    socket.cork();
     try {
       return send(data);
     } finally {
-      socket.uncork();
       const isSent = socket.writableLength + connection.writeBufferLength === 0;
       for (const { buffer } of data) if (buffer === latest?.buffer) latest.isSent = isSent;
     }

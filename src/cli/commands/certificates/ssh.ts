@@ -125,7 +125,7 @@ export async function issueSsh(context: Context, name: string, options: SshOptio
   const [principals, critical] = [textsOf(fields.principals), textsOf(fields.critical)];
   const scope = [principals.join(','), ...critical].join(' ');
   const comment = `${identity} as ${scope} (bzzz CA ${ca.key.name} ${ca.key.keyId.slice(0, 8)})`;
-  const text = `${new SshReader(certificate).text()} ${(certificate).toBase64()} ${comment}\n`;
+  const text = `${new SshReader(certificate).text()} ${certificate.toBase64()} ${comment}\n`;
   const file = subject instanceof AgentKey ? undefined : subject.file;
   const warnings = [
     ...clocks,

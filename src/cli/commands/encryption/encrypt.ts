@@ -94,7 +94,7 @@ async function transitCiphertext(
     { label, plaintext, associatedData: data },
     { bytes: hostRandom },
   );
-  return Buffer.from(`vault:v${key.transitVersion ?? 1}:${(ciphertext).toBase64()}\n`);
+  return Buffer.from(`vault:v${key.transitVersion ?? 1}:${ciphertext.toBase64()}\n`);
 }
 
 export async function encrypt(
