@@ -15,6 +15,12 @@ import type { Records } from './records.ts';
  */
 const PUBLISH_AFTER_MS = 250;
 
+/**
+ * How many entries a new leader publishes again. Its predecessor may have died with the only copies of
+ * several: hosts that join together add two entries each, within a second.
+ */
+const REPUBLISHED = 16;
+
 export interface PublishDeps {
   readonly clock: Clock;
   readonly log: Logger;
@@ -63,7 +69,9 @@ export function publishRoster(
   return {
     newest() {
       const { epoch } = roster.view;
-      publishSoon([epoch - 2, epoch - 1, epoch].filter((n) => n >= 0));
+      publishSoon(
+        Array.from({ length: Math.min(epoch + 1, REPUBLISHED) }, (_, age) => epoch - age),
+      );
     },
     stop() {
       unsubscribe();
