@@ -216,12 +216,13 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
     }
 
     it('two hosts have the same name', async () => {
-      await restart(2, { BZZZ_NODE_NAME: 'n2' });
+      // The cluster would ignore a name with which another member joined.
+      for (const i of [1, 2]) await restart(i, { BZZZ_NODE_NAME: 'twin' });
       await until('the name is known', async () => {
-        await expectCause(member(0), 'equal-names', '2 hosts are named n2');
+        await expectCause(member(0), 'equal-names', '2 hosts are named twin');
         return true;
       });
-      await restart(2, { BZZZ_NODE_NAME: 'n3' });
+      for (const i of [1, 2]) await restart(i, { BZZZ_NODE_NAME: `n${i + 1}` });
     });
 
     it("its own or another member's clock is wrong", async () => {
@@ -249,10 +250,8 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       // Drop the replies from the port, which looks like a firewall that drops the requests.
       const rule = ['ipproto', 'tcp', 'sport', '4750', 'blackhole'];
       ip(1, 'rule', 'add', ...rule);
-      await until('the others hear it again', async () => {
-        const peers = await cluster.node(1).get<{ connected: boolean }[]>('/v1/peers');
-        return peers.every(({ connected }) => connected);
-      });
+      // The connections that the others had opened are now dead, so let it open new ones.
+      await restart(1, {});
       await expectCause(member(1), 'closed-port', 'other hosts cannot connect to this host');
       await expectCause(
         member(0),
