@@ -98,7 +98,7 @@ export function usePackedClient(): void {
 }
 
 export function testBackend(consumers: readonly Consumer[]): void {
-  it.each(consumers)(`runs a backend with %s`, async (consumer) => {
+  it.each(consumers)('runs a backend with %s', async (consumer) => {
     const OUT = mkdtempSync(join(home, 'out-'));
     const settings = 'export BZZZ_TOKEN_FILE=shop.login BZZZ_CONFIG=config.yaml\n';
     const { stdout, stderr } = await shell(settings + CONSUMERS[consumer], {
@@ -123,14 +123,14 @@ export function testBackend(consumers: readonly Consumer[]): void {
 export function testCommands(): void {
   const output = async (script: string): Promise<string> => (await shell(script)).stdout;
 
-  it(`loads each part of the library before libsodium is ready`, async () => {
+  it('loads each part of the library before libsodium is ready', async () => {
     const parts = globSync(join(project, PACKAGE, 'dist/client/node-*.cjs'));
     expect(parts.length).toBeGreaterThan(20);
     write('parts.cjs', `for (const part of ${JSON.stringify(parts)}) require(part);`);
     expect(await output('node parts.cjs')).toBe('');
   });
 
-  it(`transfers directories, and merges an edit`, async () => {
+  it('transfers directories, and merges an edit', async () => {
     // Another write arrives while the editor is open.
     write('editor', `sed 's/^5$/five/' "$1" | bzzz put docs/small - >&2; sed -i 's/^1$/one/' "$1"`);
     const script = `mkdir -p tree/sub; seq 40000 > tree/sub/large; seq 5 > tree/small
@@ -142,7 +142,7 @@ export function testCommands(): void {
     expect(await output(script)).toBe('one\n2\n3\n4\nfive');
   });
 
-  it(`saves a snapshot, and unlocks a host`, async () => {
+  it('saves a snapshot, and unlocks a host', async () => {
     const script = `HOST="--data-dir $TEMPORARY_BZZZ_CLUSTER/node1"
     client $HOST snapshot save saved.snapshot >&2
     test -s saved.snapshot
@@ -150,7 +150,7 @@ export function testCommands(): void {
     expect(await output(script)).toContain('unlocked until');
   });
 
-  it(`signs, and serves the web UI`, async () => {
+  it('signs, and serves the web UI', async () => {
     const script = `client sign release --message hello --out hello.sig >&2
     wc -c < hello.sig
     mkfifo link
@@ -237,11 +237,11 @@ export function testTypes(): void {
     signers[1].then(({ address }): number => address);
     signers[2].then(({ address }): number => address);`;
   const compile = (file: string, module: string, resolution: string, more = ''): string =>
-    `node "$TOOLS/typescript/bin/tsc" ${file} --noEmit --strict --target es2026 --module ${module} \
+    `node "$TOOLS/typescript/bin/tsc" ${file} --noEmit --strict --target es2022 --module ${module} \
       --moduleResolution ${resolution} --typeRoots "$TOOLS/@types" --types node ${more} || true`;
   const SETUPS = [
-    ['typed.mts', 'nodenext', 'nodenext'],
-    ['typed.cts', 'nodenext', 'nodenext'],
+    ['typed.mts', 'node16', 'node16'],
+    ['typed.cts', 'node16', 'node16'],
     ['typed.ts', 'preserve', 'bundler'],
   ] as const;
 

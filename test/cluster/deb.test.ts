@@ -68,7 +68,7 @@ describe.skipIf(!hasDpkg)('the packages', () => {
     const dir = join(home, 'policy');
     execFileSync('dpkg-deb', ['--raw-extract', packageOf(HERE), dir]);
     const read = (name: string): Buffer => readFileSync(join(dir, name));
-    expect(`${read('DEBIAN/control')}`).toMatch(/^Depends: .*\bpasswd, procps\b/m);
+    expect(`${read('DEBIAN/control')}`).toMatch(/^Depends: .*\blibatomic1, passwd, procps\b/m);
     for (const command of readdirSync(join(dir, 'usr/bin'))) {
       expect(`${gunzipSync(read(`usr/share/man/man1/${command}.1.gz`))}`).toContain('.SH NAME');
     }

@@ -112,7 +112,10 @@ it.each([
   expect(inbound).toHaveProperty('recvWindow', bytes);
 });
 
-it('closes the connection instead of buffering a frame of 2 MiB', async () => {
+it.each([
+  ['2 MiB', [0, 32, 0, 1]],
+  ['4 GiB', [255, 255, 255, 255]],
+])('closes the connection instead of buffering a frame of %s', async (_, length) => {
   const { sender, receiver } = await pair('stock', 'ours');
   const [from, to] = [sender.seen.connection!, receiver.seen.connection!];
   let received = 0;
@@ -120,7 +123,7 @@ it('closes the connection instead of buffering a frame of 2 MiB', async () => {
     received += data.byteLength;
   });
   // The header of a data frame for stream 1.
-  from.send(Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1, 0, 32, 0, 1));
+  from.send(Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1, ...length));
   from.send(new Uint8Array(8 * WINDOW_BYTES));
   await until('the data arrives', () => received > 8 * WINDOW_BYTES || to.status !== 'open');
   expect(to.status).toBe('aborted');
