@@ -59,10 +59,10 @@ const sha256 = (bytes: Uint8Array): Promise<ArrayBuffer> =>
 const resultAddress = (requestId: string): string =>
   `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`;
 
-const decodeMessage = (text: string, encoding: string | undefined): Uint8Array =>
-  encoding === 'utf8'
-    ? utf8.encode(text)
-    : (encoding === 'base64' ? Uint8Array.fromBase64 : fromHex)(text);
+function decodeMessage(text: string, encoding: string | undefined): Uint8Array {
+  if (encoding === 'utf8') return utf8.encode(text);
+  return encoding === 'base64' ? Uint8Array.fromBase64(text) : fromHex(text);
+}
 
 const notFound = (what: string): BzzzError =>
   new BzzzError('NOT_FOUND', `nothing is stored at ${what}`, {

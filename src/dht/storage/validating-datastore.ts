@@ -2,9 +2,8 @@
  * A libp2p datastore that validates every record that kad-dht writes. Its invariant is that a value
  * is only ever replaced by a value that contains it.
  *
- * kad-dht 16 stores a value in place of the earlier one, which loses whatever only that one had, and
- * without a quota. It also ignores values that arrived more than
- * 48 h ago (see rpc/handlers/put-value.ts and get-value.ts in kad-dht).
+ * kad-dht 16 replaces a stored value instead of merging it, and has no quota. It also ignores values
+ * that arrived more than 48 h ago (see rpc/handlers/put-value.ts and get-value.ts in kad-dht).
  *
  * This datastore checks the key, size, value and quota of every write under `<prefix>/record/`, and
  * merges the value with the stored one. Writes to the same key are serialized. Reads stamp records

@@ -15,7 +15,7 @@ import { lacks } from '../../support/programs.ts';
 import { exported, FIRST, minus, RELEASE } from './lab.ts';
 
 const keyLine = (name: string, type = 'ssh-ed25519'): string =>
-  `${type} ${(new SshWriter().string(type).string(keyOf(name).publicKey).bytes()).toBase64()} ${name}@laptop`;
+  `${type} ${new SshWriter().string(type).string(keyOf(name).publicKey).bytes().toBase64()} ${name}@laptop`;
 const ADA = fingerprintOfKey(keyOf('ada'));
 
 describe('SSH public keys', () => {
