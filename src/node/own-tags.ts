@@ -3,7 +3,8 @@
  * feature would override a setting that its operator has set explicitly.
  * @module
  */
-import { BASELINE_TAGS, TAGS, type Tag } from '../base/tags.ts';
+import { BASELINE_TAGS } from '../base/previous-release.ts';
+import { TAGS, type Tag } from '../base/tags.ts';
 import { type EffectiveConfig, isGiven, type SettingKey } from '../config/config.ts';
 import { ELECTION_TIMING } from '../config/shared.ts';
 

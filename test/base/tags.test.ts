@@ -1,7 +1,8 @@
 /** Tests feature negotiation through announced tags. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { BASELINE_TAGS, TAGS, tagSupport } from '../../src/base/tags.ts';
+import { BASELINE_TAGS } from '../../src/base/previous-release.ts';
+import { TAGS, tagSupport } from '../../src/base/tags.ts';
 
 const [ada, bob, cyd] = ['ada', 'bob', 'cyd'] as PeerId[] as [PeerId, PeerId, PeerId];
 

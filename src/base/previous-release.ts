@@ -1,0 +1,16 @@
+/**
+ * Everything that exists only for a rolling upgrade from the previous release, 0.7: for its peers,
+ * its daemons and its clients. Each export says what that release does, and is used where the code
+ * allows for it.
+ *
+ * When the next version starts, delete the exports. The compiler then finds the code that depends
+ * on them (scripts/release/README.md).
+ * @module
+ */
+
+/** Whether a peer is older than the previous release. Raise this limit instead of deleting it. */
+export const isUnsupportedVersion = (version: string): boolean =>
+  /^0\.[1-6]\.\d{1,4}$/.test(version);
+
+/** Features that every peer has. A host of 0.7 uses them only with peers that announce the tag. */
+export const BASELINE_TAGS = ['handover/1'] as const;
