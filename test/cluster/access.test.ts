@@ -1,4 +1,4 @@
-/** Runs the examples of docs/compatibility.md and docs/how-to/remote-access.md against real daemons. */
+/** Runs the examples of docs/how-to/host-tokens.md and docs/how-to/remote-access.md against real daemons. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
