@@ -29,7 +29,8 @@ import { KeyQueue } from '../base/key-queue.ts';
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
 import { corruptData } from './corrupt-data.ts';
 import { writePrivateFile } from './datadir.ts';
-import { DATA_FORMAT, MIGRATIONS, type Migration } from './migrations.ts';
+import { migrate } from './migrations/migrate.ts';
+import { DATA_FORMAT, MIGRATIONS, type Migration } from './migrations/table.ts';
 
 const MAGIC = 'bzzz-data';
 const FORMAT_KEY = 'node!format';
@@ -43,7 +44,7 @@ const rowSchema = z.object({
 type FormatRow = z.infer<typeof rowSchema>;
 
 /** The newest format that this release opens. */
-export const NEWEST_FORMAT = 5;
+export const NEWEST_FORMAT = DATA_FORMAT;
 
 /** The format that each feature needs. Those of format 3 fill the row that release 0.4 can read. */
 const FEATURE_FORMATS = {
@@ -113,18 +114,14 @@ export async function beginRun(
   file: string,
   migrations: readonly Migration[] = MIGRATIONS,
 ): Promise<number> {
-  const last = await lastRun(root);
-  const { v, boot: writtenIn, features } = await readRow(root);
-  const from = writtenIn === last ? v : 1;
-  // Write the file before migrating. Otherwise, after a crash, an older release could misread the
-  // migrated data.
-  if ((await readFormat(file)) !== formatFor(features)) await writeFormat(file, features);
-  const changes: KeyValueOp[] = [];
-  for (const { to, changes: changesOf } of migrations) {
-    if (to > from) changes.push(...(await changesOf(root)));
-  }
-  const boot = last + 1;
-  await root.batch([...changes, ...formatRows(boot, features)], { sync: true });
+  const { features } = await readRow(root);
+  const beforeCommit = async (): Promise<void> => {
+    if ((await readFormat(file)) !== DATA_FORMAT) await writeFormat(file);
+  };
+  await migrate(root, { migrations, beforeCommit });
+  await beforeCommit();
+  const boot = (await lastRun(root)) + 1;
+  await root.batch(formatRows(boot, features), { sync: true });
   return boot;
 }
 

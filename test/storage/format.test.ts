@@ -15,7 +15,7 @@ import {
   readFormat,
   writeFormat,
 } from '../../src/storage/format.ts';
-import { DATA_FORMAT, inNamespace, type Migration } from '../../src/storage/migrations.ts';
+import { DATA_FORMAT, type Migration } from '../../src/storage/migrations/table.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { memoryKeyValue } from '../support/world.ts';
 
@@ -54,15 +54,13 @@ describe('raising the format for a recorded feature', () => {
 /** A migration that marks every key with the number of times that it has run. */
 const marking: Migration = {
   to: DATA_FORMAT,
-  async changes(store) {
-    const times = (await store.sub('marks').get('times'))?.[0] ?? 0;
-    const keys: string[] = [];
-    for await (const [key] of store.sub('keys').entries()) keys.push(key);
-    return inNamespace('marks', [
-      { type: 'put', key: 'times', value: Uint8Array.of(times + 1) },
-      ...keys.map((key) => ({ type: 'put', key, value: Uint8Array.of(1) }) as const),
-    ]);
-  },
+  steps: [
+    async (store) => {
+      await store.put('marks!times', Uint8Array.of((await times(store)) + 1));
+      for await (const [key] of store.sub('keys').entries())
+        await store.sub('marks').put(key, Uint8Array.of(1));
+    },
+  ],
 };
 const times = async (store: KeyValue) => (await store.sub('marks').get('times'))?.[0] ?? 0;
 
@@ -119,7 +117,7 @@ describe('a migration', () => {
 
   it('that fails changes nothing, and is retried at the next start', async () => {
     const store = memoryKeyValue();
-    const broken: Migration = { to: DATA_FORMAT, changes: () => Promise.reject(new Error('disk')) };
+    const broken: Migration = { to: DATA_FORMAT, steps: [() => Promise.reject(new Error('disk'))] };
     await expect(beginRun(store, file, [marking, broken])).rejects.toThrow('disk');
     expect([await times(store), await lastRun(store)]).toEqual([0, 0]);
     await beginRun(store, file, [marking]);
