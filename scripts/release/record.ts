@@ -1,6 +1,6 @@
 /**
  * `npm run release:record` records the checked-out commit in test/compat: a data archive, and
- * the wire samples that no earlier release has.
+ * the wire samples.
  *
  * With `--out DIR`, it makes a trial recording of the working tree in a new folder instead. That
  * needs no commit and changes nothing in the checkout.
@@ -11,9 +11,8 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } fro
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { toHex } from '../../src/base/bytes.ts';
 import { programVersion } from '../../src/system/version.ts';
-import { RECORDED, SAMPLES } from '../../test/compat/wire/samples.ts';
+import { currentLines } from '../../test/compat/wire/samples.ts';
 import { progress, runMain } from '../program.ts';
 import { root } from '../root.ts';
 import { recordData } from './data-archive.ts';
@@ -36,14 +35,6 @@ function cleanCommit(): string {
   return git('rev-parse', '--short=8', 'HEAD');
 }
 
-/** Encodes the samples that no release has pinned, as lines of a recording. */
-function newWireSamples(): readonly string[] {
-  const released = RECORDED.filter(({ file }) => file !== 'unreleased.txt');
-  return [...SAMPLES]
-    .filter(([name]) => !released.some((line) => line.name === name))
-    .map(([name, sample]) => `${name}\t${toHex(sample.write())}`);
-}
-
 function writeLines(path: string, lines: readonly string[]): void {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, `${lines.join('\n')}\n`);
@@ -56,20 +47,19 @@ async function record(commit: string, dir: string, earlier: readonly Release[]):
   if (same !== undefined) {
     throw new Error(`version ${version} is already recorded, from commit ${same.commit}`);
   }
-  const existing = Object.values(recordingOf(commit, dir)).find(existsSync);
-  if (existing !== undefined) throw new Error(`${existing} already exists`);
+  const { data } = recordingOf(commit, dir);
+  if (existsSync(data)) throw new Error(`${data} already exists`);
 
   const scratch = mkdtempSync(join(tmpdir(), 'bzzz-record-'));
   try {
     const files = recordingOf(commit, scratch);
-    const samples = newWireSamples();
-    if (samples.length > 0) writeLines(files.wire, samples);
+    writeLines(files.wire, currentLines());
     await recordData(files.data);
-    const release: Release = { version, commit, samples: samples.length };
+    const release: Release = { version, commit };
     writeLines(join(scratch, RELEASE_LIST), [JSON.stringify([...earlier, release], undefined, 2)]);
     mkdirSync(dir, { recursive: true });
     cpSync(scratch, dir, { recursive: true });
-    rmSync(recordingOf('unreleased', dir).wire, { force: true });
+    rmSync(join(dir, 'wire/unreleased.txt'), { force: true });
     progress(`recorded ${version} (${commit}) in ${dir}`);
   } finally {
     rmSync(scratch, { recursive: true, force: true });

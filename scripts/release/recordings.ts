@@ -12,8 +12,6 @@ export const RELEASE_LIST = 'releases.json';
 export interface Release {
   readonly version: string;
   readonly commit: string;
-  /** The number of wire samples that it added, so that deleting one cannot make a test pass. */
-  readonly samples: number;
 }
 
 /** Returns the releases that are recorded in a folder, oldest first. */
@@ -25,5 +23,5 @@ export const recordingOf = (
   dir: string = COMPAT_DIR,
 ): Readonly<Record<'data' | 'wire', string>> => ({
   data: join(dir, `data-${commit}.tar.gz`),
-  wire: join(dir, `wire/${commit}.txt`),
+  wire: join(dir, 'wire/released.txt'),
 });

@@ -12,5 +12,16 @@
 export const isUnsupportedVersion = (version: string): boolean =>
   /^0\.[1-6]\.\d{1,4}$/.test(version);
 
+/** Marks a field of a message that a host of 0.7 omits. */
+export const omittedByPreviousRelease = <T>(schema: { exactOptional(): T }): T =>
+  schema.exactOptional();
+
+/** A host of 0.7 requires this field in an announcement, but does not read it. */
+export const ANNOUNCED_CONFIG_HASH = { configHash: '' } as const;
+
+/** Whether one voter of 0.7 can remove a host, as it can until the cluster is hardened. */
+export const mayRemoveAlone = (view: { readonly hardenedAt?: number | undefined }): boolean =>
+  view.hardenedAt === undefined;
+
 /** Features that every peer has. A host of 0.7 uses them only with peers that announce the tag. */
-export const BASELINE_TAGS = ['handover/1'] as const;
+export const BASELINE_TAGS = ['handover/1', 'paths/1', 'transfer/1'] as const;

@@ -166,10 +166,3 @@ export function refusalHint(rule: unknown, key = 'NAME'): { readonly hint?: stri
   const hint = REFUSAL_HINTS.get(rule)?.(key);
   return hint === undefined ? {} : { hint };
 }
-
-/** @param outdated the holders that lack the tag of a feature of release 0.7. */
-export const needsUpgrade = (message: string, outdated: readonly PeerId[]): BzzzError =>
-  new BzzzError('NOT_SUPPORTED', message, {
-    why: `these holders run a release before 0.7: ${outdated.join(', ')}`,
-    hint: 'upgrade bzzz on those hosts',
-  });

@@ -5,8 +5,6 @@
  */
 
 import { z } from 'zod';
-import type { PeerId } from '../base/brands.ts';
-import type { TagSupport } from '../base/tags.ts';
 import { ECDSA_HASHES, type EcdsaHash } from '../formats/types.ts';
 import { formatPath } from '../threshold/derivation/path.ts';
 import {
@@ -16,7 +14,7 @@ import {
   type SuiteName,
 } from '../threshold/suite-names.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../threshold/suite-sizes.ts';
-import type { Party, SigningOptions, WireOptions } from './types.ts';
+import type { SigningOptions, WireOptions } from './types.ts';
 
 const steps = z.array(z.int().min(0).max(MAX_PATH_INDEX)).max(MAX_PATH_STEPS);
 
@@ -36,14 +34,6 @@ export function wireOptions({ hash, path }: SigningOptions): WireOptions {
   if (hash !== undefined) return { ecdsa: { hash, path } };
   return path.length === 0 ? {} : { frost: { path } };
 }
-
-/** Whether a peer can read a proposal or result record with these options. */
-export const canRead = (tags: TagSupport, peer: PeerId, { frost }: WireOptions): boolean =>
-  frost === undefined || tags.supports(peer, 'paths/1');
-
-/** Returns the holders that are connected and known to lack `paths/1`. */
-export const outdatedHolders = (parties: readonly Party[], tags: TagSupport): readonly PeerId[] =>
-  parties.map(({ peerId }) => peerId).filter((peer) => tags.support(peer, 'paths/1') === 'no');
 
 /** Whether exactly the ECDSA suites have a hash, and only suites with derivation have a path. */
 export function optionsFitSuite(wire: WireOptions & { readonly suite: SuiteName }): boolean {

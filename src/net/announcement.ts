@@ -14,6 +14,7 @@ import { openEnvelope } from '../base/envelope.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Signer } from '../base/ports.ts';
+import { ANNOUNCED_CONFIG_HASH } from '../base/previous-release.ts';
 import type { SharedSetting } from '../config/shared.ts';
 import type { Resources } from '../election/machine/score.ts';
 import { MAX_PROGRAMS, PROGRAM_NAME, type Programs } from '../election/placement.ts';
@@ -66,8 +67,6 @@ export interface Announcement {
   /** Free memory and CPU load, by which voters rank the candidates for leader. */
   readonly resources?: Resources;
   readonly rosterEpoch: Epoch;
-  /** Hex hash of the settings that all hosts should share, or empty. */
-  readonly configHash: string;
   readonly version: string;
   readonly name?: string;
   /** The shared settings that have non-default values. */
@@ -122,7 +121,6 @@ const schema = wireObject({
   term: field.term.exactOptional(),
   resources: resources.exactOptional(),
   rosterEpoch: field.epoch,
-  configHash: z.string().max(64),
   version: z.string().max(64),
   name: z.string().min(1).max(LIMITS.nameBytes).exactOptional(),
   settings: z.array(sharedSetting).max(32).exactOptional(),
@@ -163,7 +161,10 @@ export function signAnnouncement(
   signer: Signer,
   announcement: Announcement,
 ): Uint8Array {
-  const signed = signer.seal(domain(clusterId), encode(announcement));
+  const signed = signer.seal(
+    domain(clusterId),
+    encode({ ...announcement, ...ANNOUNCED_CONFIG_HASH }),
+  );
   if (signed.length <= LIMITS.announcementBytes) return signed;
   throw new BzzzError('TOO_LARGE', "this host's announcement is too large", {
     why: `the announcement is ${signed.length} bytes, and the limit is ${LIMITS.announcementBytes}`,

@@ -7,8 +7,6 @@
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { sha256, toHex } from '../base/bytes.ts';
-import { encode } from '../base/codec.ts';
 import { errorText, toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
@@ -31,25 +29,13 @@ import { editConfigFile } from '../config/replace-file.ts';
 import { sharedSettings } from '../config/shared.ts';
 import { HIDDEN } from '../config/values.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
-import type { Announcer, SelfState } from '../net/announcer.ts';
+import type { Announcer } from '../net/announcer.ts';
 import type { SettingChangeResponse } from '../schemas/setting-schemas.ts';
 import { dataDirPaths } from '../storage/datadir-paths.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { Resolver } from '../ucxl/resolver.ts';
 import { SYSTEM } from './control-socket/find-socket.ts';
 import type { Backends } from './records/backends.ts';
-
-/**
- * The settings that this host announces to other members, so that they can detect configuration
- * drift. `configHash` covers three of them, and the previous release requires the field.
- */
-export const announcedSettings = (
-  effective: EffectiveConfig,
-): Pick<SelfState, 'configHash' | 'settings'> => {
-  const { replication, sessionTimeout, signPolicy } = effective.config;
-  const hash = sha256(encode({ replication, sessionTimeout, signPolicy }));
-  return { configHash: toHex(hash).slice(0, 16), settings: sharedSettings(effective) };
-};
 
 /** The changed settings, by configuration file key. */
 interface Changes {
@@ -218,8 +204,8 @@ export class ConfigReloader {
     records.backends.configure(now);
     records.resolver.configure(now);
 
-    const announced = announcedSettings(next);
-    if (!isDeepStrictEqual(announced, announcedSettings(previous))) {
+    const announced = { settings: sharedSettings(next) };
+    if (!isDeepStrictEqual(announced.settings, sharedSettings(previous))) {
       network.announcer.update(announced);
     }
     if (before.dhtBackend !== now.dhtBackend || before.rolloutPercent !== now.rolloutPercent) {

@@ -3,11 +3,11 @@
  * @module
  */
 import { loadPeers } from '../../bootstrap/loader.ts';
+import { sharedSettings } from '../config/shared.ts';
 import type { JoinVetting } from '../net/members/ports.ts';
 import { Network, type NetworkDeps } from '../net/network.ts';
 import { ownPendingKey } from '../storage/pending-setup.ts';
 import { SUITE_TABLE } from '../threshold/suites/index.ts';
-import { announcedSettings } from './config-reload.ts';
 import type { LocalCore } from './core.ts';
 import { type Leadership, PROTOCOLS } from './leader-tasks/leadership.ts';
 import { ownTags } from './own-tags.ts';
@@ -51,7 +51,7 @@ export async function openNetwork(local: LocalCore, deps: Deps): Promise<Network
         suites: [...SUITE_TABLE.keys()],
         protocols: [...PROTOCOLS, ...ownTags(effective)],
         load: 0,
-        ...announcedSettings(effective),
+        settings: sharedSettings(effective),
       },
     },
     {

@@ -122,10 +122,8 @@ export function encodeInvitation(
     ...(further.length === 0 ? {} : { further: further.map(ticketSignature) }),
     ...(name && { name }),
     ...(members.length > 0 && { members }),
-    // `must` makes release 0.3 refuse the invitation, because it would not enforce the list.
-    ...(parts.accessList && { accessList: parts.accessList, must: ['accessList'] }),
-    // Likewise release 0.4, which could not read the roster.
-    ...(parts.hardened && { hardened: true, must: ['hardened'] }),
+    ...(parts.accessList && { accessList: parts.accessList }),
+    ...(parts.hardened && { hardened: true }),
   });
   const text = PREFIX + toBase32(Buffer.concat([bytes, checksum(bytes)]));
   if (text.length <= LINE_CHARACTERS || members.length === 0) return text;

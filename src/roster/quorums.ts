@@ -43,8 +43,8 @@ export interface SyncStatus extends Synced {
   readonly epoch: number;
 }
 
-/** The hosts that have responded. A host that runs 0.6 sends no status. */
-export type Responders = ReadonlyMap<PeerId, SyncStatus | undefined>;
+/** The hosts that have responded. */
+export type Responders = ReadonlyMap<PeerId, SyncStatus>;
 
 /** The bytes that a learner has, and those of its largest source. `total` is 0 until one responds. */
 export interface LearnerProgress {
@@ -85,8 +85,8 @@ export const overlapsMajorities = (
   hosts: Pick<ReadonlySet<PeerId>, 'has'>,
 ): boolean => group.filter((host) => !hosts.has(host)).length < majority(group.length);
 
-export const isAhead = (roster: Configurations, status: SyncStatus | undefined): boolean =>
-  (status?.epoch ?? 0) > epochOf(roster);
+export const isAhead = (roster: Configurations, status: SyncStatus): boolean =>
+  status.epoch > epochOf(roster);
 
 /**
  * Leaves out the hosts with a newer roster. Others may already have copied their data for a later
@@ -122,9 +122,9 @@ export function coversEpochs(
   responders: Responders,
   end: number,
 ): boolean {
-  const intact = new Map([...responders].filter(([, status]) => status?.restored !== true));
+  const intact = new Map([...responders].filter(([, status]) => status.restored !== true));
   const epochsOf = (hosts: Responders): number[] =>
-    [...hosts.values()].map((status) => Math.min(status?.[group] ?? 0, epochOf(roster)));
+    [...hosts.values()].map((status) => Math.min(status[group], epochOf(roster)));
   const from = intact.size > 0 ? Math.max(...epochsOf(intact)) : Math.min(...epochsOf(responders));
   if (roster.slice(from, end).every((epoch) => overlapsMajorities(epoch[group], intact)))
     return true;

@@ -223,8 +223,7 @@ export class RecoveryService {
     try {
       const signatures = [...this.#signaturesFor(consent).values()];
       const { voters, prev, without = [] } = consent;
-      // Release 0.3 cannot block hosts, so `must` makes it refuse.
-      const exclusions = without.length === 0 ? {} : { without, must: ['without'] };
+      const exclusions = without.length === 0 ? {} : { without };
       const request = { v: 1, voters, prev, signatures, ...exclusions } as const;
       const response = await recoverRpc.call(direct, voter, request, REQUEST_TIMEOUT_MS);
       this.#addSignatures(consent, response.signatures);

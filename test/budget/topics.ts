@@ -591,7 +591,11 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   },
   'versions/new': ask(
     fork,
-    () => versions.encodePushResponse({ taken: many(1_024, () => 'early') }),
+    () =>
+      versions.encodePushResponse({
+        taken: many(1_024, () => 'early'),
+        status: { epoch: 0, members: 0, voters: 0 },
+      }),
     {
       storedBytes: 4_096,
     },
@@ -609,7 +613,12 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   ),
   'versions/ids': ask(
     (n) => versions.encodeListRequest({ bytes: [hex(n).slice(0, 2)], after: hash(n) }),
-    (n) => versions.encodeListResponse({ sums: new Map(), ids: versionIds(n) }),
+    (n) =>
+      versions.encodeListResponse({
+        sums: new Map(),
+        ids: versionIds(n),
+        status: { epoch: 0, members: 0, voters: 0 },
+      }),
   ),
   'versions/get': ask(
     (n) =>
@@ -635,6 +644,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         answer: 'claimed',
         by: honest.peerId,
         versions: junk(16, 4_000),
+        status: { epoch: 0, members: 0, voters: 0 },
       }),
   ),
   'versions/accept': ask(

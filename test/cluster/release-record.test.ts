@@ -17,7 +17,7 @@ import { RECORDING_PROGRAMS } from '../../scripts/release/data-archive.ts';
 import { recordedReleases, recordingOf } from '../../scripts/release/recordings.ts';
 import { programVersion } from '../../src/system/version.ts';
 import { SUITES } from '../../src/threshold/suite-names.ts';
-import { RECORDED } from '../compat/wire/samples.ts';
+import { RELEASED, UNRELEASED } from '../compat/wire/samples.ts';
 import { testArchive } from '../support/archive-checks.ts';
 import { expectedOf } from '../support/archived-cluster.ts';
 import { projectRoot, run } from '../support/cluster.ts';
@@ -45,12 +45,10 @@ describe('a trial recording', async () => {
   if (code !== 0) throw new Error(stderr);
   const { data, wire } = recordingOf('trial', out);
 
-  it('has the unreleased wire samples', () => {
-    const samples = RECORDED.filter(({ file }) => file === 'unreleased.txt');
-    expect(linesOf(wire).sort()).toEqual(samples.map(({ name, hex }) => `${name}\t${hex}`).sort());
-    expect(recordedReleases(out)).toEqual([
-      { version: programVersion(), commit: 'trial', samples: samples.length },
-    ]);
+  it('has all wire samples', () => {
+    const samples = new Map([...RELEASED, ...UNRELEASED]);
+    expect(linesOf(wire).sort()).toEqual([...samples].map((line) => line.join('\t')).sort());
+    expect(recordedReleases(out)).toEqual([{ version: programVersion(), commit: 'trial' }]);
   });
 
   it('has a key of every suite', () => {

@@ -3,31 +3,16 @@
  * which all hosts run the same version, and breaks a cluster during a rolling upgrade.
  */
 import { describe, expect, it } from 'vitest';
-import { recordedReleases } from '../../scripts/release/recordings.ts';
 import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
 import { fromHex, toHex } from '../../src/base/bytes.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { equalSecrets } from '../support/secret.ts';
-import { PROTOCOLS, RECORDED, SAMPLES, TOPICS, unrecorded } from './wire/samples.ts';
+import { PROTOCOLS, RELEASED, SAMPLES, TOPICS, UNRELEASED } from './wire/samples.ts';
 
 expect.addEqualityTesters([equalSecrets]);
 
 /** Their frames are defined by libp2p. The payloads of gossip are sampled by topic. */
 const LIBP2P_PROTOCOLS = ['gossip', 'ping'];
-
-/** The recorded messages that neither this version nor the previous release needs. */
-const RETIRED = [
-  "identifier: cluster's ping",
-  'identifier: gossip',
-  'protocol blocks: data',
-  'protocol blocks: progress',
-  'protocol blocks: proof',
-  'protocol blocks: prove',
-  'protocol blocks: want',
-  'topic channel: message',
-  'topic storage/push: response',
-];
-const IN_USE = RECORDED.filter(({ name }) => !RETIRED.includes(name));
 
 describe('the wire samples', () => {
   it('cover every topic; add a sample of a new one in test/compat/wire', () => {
@@ -52,21 +37,16 @@ describe('the wire samples', () => {
     expect(incomplete.map(([topic]) => topic)).toEqual([]);
   });
 
-  it('are all recorded; if not: npx node test/compat/wire/samples.ts', () => {
-    expect(unrecorded()).toEqual([]);
-  });
-
-  it('still include every recording of the releases that is not retired', () => {
-    for (const { commit, samples } of recordedReleases()) {
-      expect(RECORDED.filter(({ file }) => file === `${commit}.txt`)).toHaveLength(samples);
-    }
-    const withoutSample = RECORDED.map(({ name }) => name).filter((name) => !SAMPLES.has(name));
-    expect(withoutSample.sort()).toEqual(RETIRED);
+  it('include every recorded message', () => {
+    expect([...RELEASED.keys(), ...UNRELEASED.keys()].filter((name) => !SAMPLES.has(name))).toEqual(
+      [],
+    );
   });
 });
 
-it.each(IN_USE)('reads and writes the recording of $name', ({ name, hex }) => {
-  const { value, read, write } = SAMPLES.get(name)!;
-  expect({ value: read(new Uint8Array(fromHex(hex)!)) }).toMatchObject({ value });
-  expect(toHex(write())).toBe(hex);
+it.each([...SAMPLES])('reads and writes the recording of %s', (name, { value, read, write }) => {
+  const recordings = [UNRELEASED.get(name), RELEASED.get(name)].filter((hex) => hex !== undefined);
+  for (const hex of recordings)
+    expect({ value: read(new Uint8Array(fromHex(hex)!)) }).toMatchObject({ value });
+  expect(toHex(write()), 'see "Wire samples" in test/compat/README.md').toBe(recordings[0]);
 });

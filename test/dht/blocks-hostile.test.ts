@@ -322,7 +322,7 @@ describe('a member that claims to hold content', () => {
         await stream.read();
         await stream.write(encodeBlockFrame(proof()));
       };
-    partial.serve = answering(() => ({ t: 'missing', i: 0 }));
+    partial.serve = answering(() => ({ t: 'missing' }));
     inventor.serve = answering(() => ({ t: 'mac', hash: new Uint8Array(16).fill(7) }));
     const { root } = await writer.blocks.add([randomContent('all of it', 3 * MIB)]);
     const outcome = await writer.blocks.ensure(root);
@@ -363,7 +363,7 @@ describe('a member that claims to hold content', () => {
     const [writer, liar, honest] = [nodes[0]!, nodes[1]!, nodes[2]!];
     liar.serve = async (_peer, stream) => {
       const request = decodeBlockRequest(await stream.read());
-      const response: BlockResponse = request.t === 'hold' ? { t: 'held' } : { t: 'missing', i: 0 };
+      const response: BlockResponse = request.t === 'hold' ? { t: 'held' } : { t: 'missing' };
       await stream.write(encodeBlockFrame(response));
     };
     const { root } = await writer.blocks.add([randomContent('sampled', MIB)]);

@@ -77,7 +77,7 @@ describe('a holder', () => {
         throw new BzzzError('PEER_UNREACHABLE', 'reset');
       }
       for (let bytes = bytesPerSecond; bytes < endsAt; bytes += bytesPerSecond) {
-        yield encodeBlockFrame({ t: 'progress', have: 0, bytes });
+        yield encodeBlockFrame({ t: 'progress', bytes });
         if (reports++ < resets) throw new BzzzError('PEER_UNREACHABLE', 'reset');
       }
       const hash = await storageProof(request.nonce!, list, own);

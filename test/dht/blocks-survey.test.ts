@@ -84,9 +84,7 @@ function holdsOf(node: BlockNode, answer?: 'held'): readonly string[] {
     if (request.t === 'hold') roots.push(rootOf(request.list));
     if (answer === undefined)
       return node.blocks.accept(peer, { ...stream, read: async () => frame });
-    return stream.write(
-      encodeBlockFrame(request.t === 'hold' ? { t: answer } : { t: 'missing', i: 0 }),
-    );
+    return stream.write(encodeBlockFrame(request.t === 'hold' ? { t: answer } : { t: 'missing' }));
   };
   return roots;
 }

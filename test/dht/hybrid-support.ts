@@ -71,7 +71,6 @@ export async function hybridFixture(
       host: network.host,
       direct: network.direct,
       speed: NONE_SLOW,
-      canRead: () => true,
     },
   );
   const local = new LocalRecords({ ...shared, journal });

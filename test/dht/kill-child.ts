@@ -47,7 +47,6 @@ async function hybrid(): Promise<RecordStore> {
       host: network.host,
       direct: network.direct,
       speed: NONE_SLOW,
-      canRead: () => true,
     },
   );
   const store = new HybridStore({ fallbackThresholdErrors: 1 }, { ...base, dht, local });

@@ -75,8 +75,6 @@ type Host = Awaited<ReturnType<World['add']>>;
 
 /** A cluster whose time stands still: pauses end at once, and timeouts never. */
 class World {
-  /** Hosts whose release cannot read the records. */
-  readonly outdated = new Set<PeerId>();
   readonly time = testClock();
   readonly hosts = new Map<PeerId, { readonly datastore: ValidatingDatastore }>();
   readonly offline = new Set<PeerId>();
@@ -113,7 +111,6 @@ class World {
       own: new LocalReplicas(deps),
       replicas: new Replicas(options, {
         speed: NONE_SLOW,
-        canRead: (peer) => !this.outdated.has(peer),
         ...deps,
         requests: this.#kad(present),
         batches: { offer: async () => undefined },
@@ -209,18 +206,6 @@ async function filled(size: number, count: number) {
   );
   return { hosts, records, a: hosts[0]!, b: hosts[1]! };
 }
-
-it('a host gets the records that its release cannot read only after its upgrade', async () => {
-  const { a, records } = await filled(2, 20);
-  const old = await world.add();
-  world.outdated.add(old.id);
-  await world.pass(a);
-  await a.sync.ensure(records[0]!.key, signal);
-  expect(await world.missing(records)).toBe(records.length);
-  world.outdated.clear();
-  await world.pass(a);
-  expect(await world.missing(records)).toBe(0);
-});
 
 describe('a pass', () => {
   it.each([3, 8])('over equal stores sends one request to each of %i hosts', async (size) => {

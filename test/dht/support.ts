@@ -296,7 +296,6 @@ export async function storeNode(
       members,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
       speed: options.speed ?? NONE_SLOW,
-      canRead: () => true,
       direct: options.direct?.(bare.id) ?? directOf(bare),
       datastore,
       journal,

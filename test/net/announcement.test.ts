@@ -33,7 +33,6 @@ const announcement = (extra: Partial<Announcement> = {}): Announcement => ({
   capabilities: { suites: ['ed25519'], protocols: [] },
   load: 0,
   rosterEpoch: 3 as Epoch,
-  configHash: '',
   version: '0.1.0',
   ...extra,
 });

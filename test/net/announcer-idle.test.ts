@@ -37,7 +37,7 @@ async function cluster(clock = testClock()) {
   const hosts = new Map<PeerId, Host>();
   const create = (signer: Signer, boot = 1): Host => {
     const id = signer.peerId;
-    const state = { partyReady: true, draining: false, suites: [], load: 0, configHash: '' };
+    const state = { partyReady: true, draining: false, suites: [], load: 0 };
     const host = {
       id,
       settings: testSettings(),

@@ -32,7 +32,6 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
         suites: [],
         protocols: [],
         load: 0,
-        configHash: '',
       },
     },
     {

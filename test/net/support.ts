@@ -146,7 +146,6 @@ export class TestNetwork {
           suites: ['ed25519'],
           protocols: s.protocols ?? [],
           load: 0,
-          configHash: '',
         },
         invitation: s.invitation,
         ...(s.timing === undefined ? {} : { timing: s.timing }),

@@ -3,7 +3,6 @@ import { decode } from '@ipld/dag-cbor';
 import { base32 } from 'multiformats/bases/base32';
 import { describe, expect, test } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../src/base/bytes.ts';
-import { wireObject } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { encodeInvitation, parseInvitation } from '../../src/roster/invitation.ts';
 import { publicKeyOf, signToken } from '../../src/roster/invitation-token.ts';
@@ -58,14 +57,10 @@ describe('an invitation string', () => {
     expect(text.length).toBeLessThan(2_000);
   });
 
-  test('names the access list, and is then refused by a release that does not know the field', () => {
+  test('names the access list', () => {
     const accessList = 'ab'.repeat(32);
     const withList = encodeInvitation({ ...parts, accessList });
     expect(parseInvitation(withList).accessList).toBe(accessList);
-    const isReadable = (invitation: string): boolean =>
-      wireObject({}).safeParse(decode(base32.baseDecode(invitation.slice(5)).subarray(0, -4)))
-        .success;
-    expect([text, withList].map(isReadable)).toEqual([true, false]);
   });
 
   test('may contain line breaks, spaces and upper case', () => {
@@ -116,7 +111,7 @@ describe('an invitation string', () => {
     ['bzzz1a!b', 'contains the invalid character "!"'],
     [`${text}aaaaaaaa`, 'checksum mismatch'],
     [`bzzz1${'a'.repeat(100_000)}`, 'the invitation is too long'],
-  ])('%.20j is rejected with the reason: %s', (wrong, why) => {
+  ])('rejects invalid text %#', (wrong, why) => {
     expect(whyNot(wrong)).toContain(why);
   });
 

@@ -404,7 +404,7 @@ describe('several hosts', () => {
       return recoverRpc.response.encode({ v: 1, signatures: [] });
     });
     await a.service.rollBack(REQUEST, nothing);
-    expect(request).toMatchObject({ without: ids(cyd), must: ['without'] });
+    expect(request).toMatchObject({ without: ids(cyd) });
   });
 
   test('agree after any schedule of commands, mistakes, restarts and replays', async () => {

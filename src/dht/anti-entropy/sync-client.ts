@@ -39,7 +39,7 @@ import {
 export interface SyncClientDeps extends Pick<Env, 'clock' | 'random'> {
   readonly direct: Pick<Direct, 'request'>;
   readonly datastore: Pick<ValidatingDatastore, 'index'>;
-  readonly replicas: Pick<Replicas, 'storeOwn' | 'canRead'>;
+  readonly replicas: Pick<Replicas, 'storeOwn'>;
   readonly inventory: Inventory;
   readonly digests: SharedDigests;
 }
@@ -180,10 +180,6 @@ export class SyncClient {
       const record = await this.#deps.inventory.read(entry);
       if (record === undefined) {
         this.#postpone(entry);
-        continue;
-      }
-      if (!this.#deps.replicas.canRead(this.#peer, record)) {
-        exchange.confirming.delete(rangeOf(entry));
         continue;
       }
       if (batch.size === PUSH_RECORDS || bytes + record.value.length > PUSH_BYTES) {

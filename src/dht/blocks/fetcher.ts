@@ -120,13 +120,13 @@ export class ContentFetcher {
     return pull;
   }
 
-  /** Returns the number of a content's blocks that are stored, and of its bytes that have arrived. */
-  progress(root: string): { readonly have: number; readonly bytes: number } {
+  /** Returns how many of a content's bytes have arrived. */
+  receivedBytes(root: string): number {
     const { store } = this.#deps;
     const pin = store.pinned(root);
-    if (pin === undefined) return { have: 0, bytes: 0 };
+    if (pin === undefined) return 0;
     const remaining = this.#remaining.get(root)?.() ?? store.missingBytes(pin);
-    return { have: pin.chunks.length - store.missing(pin).length, bytes: pin.size - remaining };
+    return pin.size - remaining;
   }
 
   /** Creates a transfer. The caller must call its `end`. */

@@ -18,7 +18,7 @@ import { type Ranking, rankPeers } from '../../base/rendezvous.ts';
 
 const HOLDER_RANKING: Ranking = { tag: 'bzzz/blocks/home/1', first: 'smallest' };
 
-/** How many members a reader tries without a provider record. The previous release tries as many. */
+/** How many members a reader tries without a provider record. All hosts must try as many. */
 export const SEARCHED_MEMBERS = 20;
 
 /** Sorts the members by their priority as holders of the content. Pure. */

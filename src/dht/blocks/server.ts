@@ -59,8 +59,8 @@ export interface ServerDeps {
     blocks: readonly Block[],
     signal: AbortSignal,
   ): Promise<readonly Uint8Array[] | undefined>;
-  /** Returns the number of a content's blocks that are stored, and of its bytes that have arrived. */
-  progress(root: string): { readonly have: number; readonly bytes: number };
+  /** Returns how many of a content's bytes have arrived. */
+  receivedBytes(root: string): number;
   /**
    * Handles a member's signed statement of whether it wants some content kept.
    * @returns whether this node still has the content.
@@ -172,7 +172,7 @@ export class BlockServer {
     list: BlockList,
     stream: BlockStream,
   ): Promise<BlockResponse> {
-    const { clock, progress } = this.#deps;
+    const { clock, receivedBytes } = this.#deps;
     const root = rootOf(request.list);
     const stop = this.#stop.signal;
     // If the peer goes away, the content is still fetched, but nobody needs the proof.
@@ -184,7 +184,7 @@ export class BlockServer {
     stop.addEventListener('abort', abort, { once: true });
     const endReports = every(clock, PROGRESS_MS, () => {
       if (waiting.signal.aborted) return;
-      send(stream, { t: 'progress', ...progress(root) }).catch(() => waiting.abort());
+      send(stream, { t: 'progress', bytes: receivedBytes(root) }).catch(() => waiting.abort());
     });
     try {
       return await this.#hold(peer, request, { list, blocks: [] }, waiting.signal);
@@ -226,7 +226,7 @@ export class BlockServer {
       signal.throwIfAborted();
       return this.#deps.load(cid);
     });
-    return hash === undefined ? { t: 'missing', i: 0 } : { t: 'mac', hash };
+    return hash === undefined ? { t: 'missing' } : { t: 'mac', hash };
   }
 
   async #sendBlocks(

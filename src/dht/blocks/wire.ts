@@ -7,11 +7,11 @@
  * -> {t: "pull", blocks: [{cid, from}]}         requests up to 16 blocks, each from an offset
  * <- {t: "raw"} RAW...
  *
- * -> {t: "hold", list, words?, nonce?, mac?}    asks the receiver to fetch and pin content
- * <- {t: "progress", have, bytes}               the blocks stored and the bytes received so far
+ * -> {t: "hold", list, words?, nonce?}          asks the receiver to fetch and pin content
+ * <- {t: "progress", bytes}                     the bytes received so far
  * <- {t: "held"}  or  {t: "refused", code}
  * <- {t: "mac", hash}                           in place of `held`, for a nonce (storage-proof.ts)
- * <- {t: "missing", i: 0}                       in place of a proof, if a block cannot be read
+ * <- {t: "missing"}                             in place of a proof, if a block cannot be read
  * <- {t: "gone", words}                         the content was unpinned; only if `words` was sent
  *
  * -> {t: "wish", word}                          delivers one keep statement
@@ -66,9 +66,6 @@ const wanted = z.array(wireObject({ cid: blockLink, from: offset })).min(1);
 const statement = field.bytesUpTo(LIMITS.pinStatementBytes);
 const words = z.array(statement).max(LIMITS.statementsPerContent);
 
-/** Release 0.6 sends another proof without it. It can be removed in the release after 0.7. */
-const mac = z.literal(true).exactOptional();
-
 const requestSchema = z.discriminatedUnion('t', [
   wireObject({ t: z.literal('pull'), blocks: wanted.max(PULL_BLOCKS) }),
   wireObject({
@@ -76,16 +73,14 @@ const requestSchema = z.discriminatedUnion('t', [
     list: field.bytesUpTo(LIMITS.contentBytes),
     words: words.exactOptional(),
     nonce: field.bytes(NONCE_BYTES).exactOptional(),
-    mac,
   }),
   wireObject({ t: z.literal('wish'), word: statement }),
 ]);
 
 const responseSchema = z.discriminatedUnion('t', [
   wireObject({ t: z.literal('raw') }),
-  // Only release 0.6 requires `i` and `have`. They can be removed in the release after 0.7.
-  wireObject({ t: z.literal('missing'), i: field.uint.exactOptional() }),
-  wireObject({ t: z.literal('progress'), have: field.uint.exactOptional(), bytes: field.uint }),
+  wireObject({ t: z.literal('missing') }),
+  wireObject({ t: z.literal('progress'), bytes: field.uint }),
   wireObject({ t: z.literal('held') }),
   wireObject({ t: z.literal('refused'), code: field.text(64) }),
   wireObject({ t: z.literal('gone'), words }),
@@ -104,14 +99,13 @@ export type BlockRequest =
       /** Keep statements. */
       readonly words?: readonly Uint8Array[];
       readonly nonce?: Uint8Array;
-      readonly mac?: true;
     }
   | { readonly t: 'wish'; readonly word: Uint8Array };
 
 export type BlockResponse =
   | { readonly t: 'raw' }
-  | { readonly t: 'missing'; readonly i?: number }
-  | { readonly t: 'progress'; readonly have?: number; readonly bytes: number }
+  | { readonly t: 'missing' }
+  | { readonly t: 'progress'; readonly bytes: number }
   | { readonly t: 'held' }
   | { readonly t: 'refused'; readonly code: string }
   | { readonly t: 'gone'; readonly words: readonly Uint8Array[] }
@@ -125,7 +119,6 @@ const pushSchema = wireObject({
   list: field.bytesUpTo(256),
   words: z.array(statement).max(PUSH_STATEMENTS),
   nonce: field.bytes(NONCE_BYTES),
-  mac,
   bytes: field.bytesUpTo(LIMITS.chunkBytes),
 });
 
@@ -133,7 +126,6 @@ export interface PushRequest {
   readonly list: Uint8Array;
   readonly words: readonly Uint8Array[];
   readonly nonce: Uint8Array;
-  readonly mac?: true;
   readonly bytes: Uint8Array;
 }
 

@@ -8,7 +8,6 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { TagSupport } from '../../base/tags.ts';
 import { hasWrongChecksum } from '../../formats/ethereum/address.ts';
 import { isSshSuite, isStandardSuite } from '../../formats/types.ts';
 import type { RosterView } from '../../roster/types.ts';
@@ -17,11 +16,9 @@ import { allow } from '../key-config.ts';
 import { newRules } from '../policy/formats/new-rules.ts';
 import { limitsPath } from '../policy/formats/path-limit.ts';
 import { parseRules, ruleText } from '../policy/formats/rule-text.ts';
-import { needsUpgrade } from '../request-errors.ts';
 import { badRequest, membership } from '../runtime/plan.ts';
 import { checkMember } from '../selection.ts';
-import { outdatedHolders } from '../signing-options.ts';
-import type { FormatRule, KeyConfig, Party, SigningLimits } from '../types.ts';
+import type { FormatRule, Party, SigningLimits } from '../types.ts';
 
 const isEthereumRule = ({ form }: FormatRule): boolean => form.startsWith('eth-');
 
@@ -78,15 +75,6 @@ export function checkRules(
     `signing rules exceed the limit for one key (${counted(rules.length, 'rule')} specified)`,
     'a key can have at most 16 rules totaling 1 KiB; list fewer names or split the rules between two keys',
   );
-}
-
-/** @throws NOT_SUPPORTED if a holder would refuse every request under a rule that it cannot read. */
-export function checkHoldersKnowRules(
-  { allow = [], parties }: Pick<KeyConfig, 'allow' | 'parties'>,
-  tags: TagSupport,
-): void {
-  const outdated = allow.some(limitsPath) ? outdatedHolders(parties, tags) : [];
-  if (outdated.length > 0) throw needsUpgrade('signing rules cannot limit the path yet', outdated);
 }
 
 /**

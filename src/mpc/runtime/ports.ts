@@ -10,7 +10,6 @@ import type { StatementVerifier } from '../../access/verifier.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, Gossip, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { PeerSpeed } from '../../base/slow-peers.ts';
-import type { TagSupport } from '../../base/tags.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { Suites } from '../../threshold/types.ts';
 import type { RoundTrip } from '../distance.ts';
@@ -94,7 +93,6 @@ export interface PartyDeps {
   readonly log: Logger;
   readonly pool: PartyPool;
   readonly reach: ReachPort;
-  readonly tags: TagSupport;
   /** Without it, this host has no users and refuses all requests for guarded keys. */
   readonly access?: {
     readonly lists: Pick<

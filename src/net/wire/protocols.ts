@@ -35,7 +35,7 @@ export interface ProtocolNames {
   readonly prefix: string;
   /**
    * The DNS-SD service name. Its first label has 30 bytes, more than RFC 6335 allows. The name
-   * cannot change, because the previous release queries for it.
+   * cannot change, because the hosts of a mixed cluster must find each other.
    */
   readonly mdns: string;
   topic(name: string): string;

@@ -4,10 +4,12 @@
  * change. A forced departure skips both, and reports its losses.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause, unlessAborted } from '../../base/pause.ts';
+import { mayRemoveAlone } from '../../base/previous-release.ts';
 import { endorsersOf, quorumFor } from '../../roster/endorsement.ts';
 import type { Endorsements } from '../../roster/endorsements.ts';
 import { checkChange } from '../../roster/membership.ts';
@@ -255,8 +257,7 @@ export class Departures {
   #canBeRemovedBy(requesters: readonly PeerId[]): boolean {
     const { roster, endorsements } = this.#deps;
     const { self, view } = roster;
-    // One voter of release 0.7 can remove a host from a cluster that is not hardened yet.
-    if (view.hardenedAt === undefined) return true;
+    if (mayRemoveAlone(view)) return true;
     const removal = removalOf(self);
     const approvers = endorsements
       .pending()

@@ -50,7 +50,7 @@ export async function awaitHandover(
   try {
     await pollUntil(clock, limit.signal, async () => {
       const { isDone, sentBytes } = await push();
-      // Release 0.7 reports no progress, and ends a stalled handover itself.
+      // A host that reports no progress ends a stalled handover itself.
       if (sentBytes === undefined) limit.advance(MIN_BYTES_PER_SECOND);
       else report(sentBytes);
       return isDone;

@@ -14,6 +14,7 @@ import { field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause, unlessAborted } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
+import { omittedByPreviousRelease } from '../../base/previous-release.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import { Timer } from '../../base/task.ts';
 
@@ -40,8 +41,8 @@ export const pullRpc = rpc(
 
 const pushResponse = wireObject({
   isDone: z.boolean(),
-  /** A counter that grows while the handover makes progress. Release 0.7 omits it. */
-  sentBytes: field.uint.exactOptional(),
+  /** A counter that grows while the handover makes progress. */
+  sentBytes: omittedByPreviousRelease(field.uint),
 });
 export type PushResponse = z.infer<typeof pushResponse>;
 

@@ -6,13 +6,8 @@
  * canonical form.
  * @module
  */
-import type { TagSupport } from '../../base/tags.ts';
-import type { CanRead } from '../../dht/kad/replicas.ts';
-import type { Rules } from '../../dht/rules.ts';
 import { LocalReplicas, type LocalReplicasDeps } from '../../dht/storage/local-replicas.ts';
 import type { ValidatingDatastore } from '../../dht/storage/validating-datastore.ts';
-import { openSavedResult } from '../../mpc/protocols/sign/machine/result.ts';
-import { canRead } from '../../mpc/signing-options.ts';
 import { seriesId } from '../../ucxl/address.ts';
 import { prepareRecord } from '../../ucxl/locations.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
@@ -59,13 +54,3 @@ export class LocalResults {
     return [];
   }
 }
-
-/** Withholds the results of FROST keys with a derivation path from hosts of release 0.6. */
-export const canReadRecord =
-  (rules: Pick<Rules, 'of'>, tags: TagSupport): CanRead =>
-  (peer, { key, value }) =>
-    tags.supports(peer, 'paths/1') ||
-    rules.of(key).namespace.name !== NAMESPACES.perAuthor ||
-    decodeCandidates(value).candidates.every(({ body }) =>
-      canRead(tags, peer, openSavedResult(body).record),
-    );

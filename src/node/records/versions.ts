@@ -10,7 +10,6 @@ import type { DiskReserve } from '../../base/disk-reserve.ts';
 import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { PeerSpeed } from '../../base/slow-peers.ts';
 import { type Backend, mainBackend } from '../../base/switch.ts';
-import type { TagSupport } from '../../base/tags.ts';
 import type { LiveSettings } from '../../config/live-settings.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
 import { quotasOf } from '../../dht/capacity.ts';
@@ -104,7 +103,6 @@ export interface VersionNetworkDeps extends Pick<MemberBackendsDeps, 'mayFallBac
   readonly clock: Clock;
   readonly log: Logger;
   readonly direct: Direct;
-  readonly tags: TagSupport;
   readonly speed: Pick<PeerSpeed, 'isSlow'>;
   readonly roundTrip: (peer: PeerId) => number | null;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
@@ -150,7 +148,6 @@ export function createVersions(deps: VersionNetworkDeps) {
     refused,
     signer,
     roster: () => configurationsOf(roster.chain),
-    tags: deps.tags,
     verifyAhead: verifyVersions,
     isObserver: (peer) =>
       (roster.view.members.get(peer) ?? roster.view.formerMembers.get(peer))?.role === 'observer',

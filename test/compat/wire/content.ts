@@ -73,7 +73,10 @@ export const topics: Record<string, Samples> = {
       wire.decodePush,
     ),
     response: sample(
-      { taken: ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'] },
+      {
+        taken: ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'],
+        status: syncStatus,
+      },
       wire.encodePushResponse,
       wire.decodePushResponse,
     ),
@@ -145,7 +148,7 @@ export const topics: Record<string, Samples> = {
       wire.decodeListRequest,
     ),
     response: sample(
-      { sums: new Map([['12', { count: 2, total: 300n }]]), ids: [id] },
+      { sums: new Map([['12', { count: 2, total: 300n }]]), ids: [id], status: syncStatus },
       wire.encodeListResponse,
       wire.decodeListResponse,
     ),
@@ -173,7 +176,7 @@ export const topics: Record<string, Samples> = {
       wire.decodeReserveRequest,
     ),
     response: sample(
-      { answer: 'claimed', by: peer, versions },
+      { answer: 'claimed', by: peer, versions, status: syncStatus },
       wire.encodeReserveResponse,
       wire.decodeReserveResponse,
     ),
@@ -189,6 +192,7 @@ export const topics: Record<string, Samples> = {
         versions: [],
         promised: 3,
         accepted: { round: 2, proposal: { version: bytes(9) } },
+        status: syncStatus,
       },
       wire.encodeReserveResponse,
       wire.decodeReserveResponse,
@@ -228,7 +232,7 @@ export const protocols: Record<string, Samples> = {
     ),
     ...variants('t', encodeBlockFrame, decodeBlockResponse, [
       { t: 'raw' },
-      { t: 'missing', i: 1 },
+      { t: 'missing' },
       { t: 'held' },
       { t: 'refused', code: 'BUSY' },
       { t: 'gone', words: [bytes(8)] },
@@ -236,12 +240,12 @@ export const protocols: Record<string, Samples> = {
       { t: 'busy' },
     ]),
     'hold with a MAC': sample<BlockRequest>(
-      { t: 'hold', list: bytes(9), nonce: bytes(16), mac: true },
+      { t: 'hold', list: bytes(9), nonce: bytes(16) },
       encodeBlockFrame,
       decodeBlockRequest,
     ),
     'progress in bytes': sample<BlockResponse>(
-      { t: 'progress', have: 2, bytes: 7 },
+      { t: 'progress', bytes: 7 },
       encodeBlockFrame,
       decodeBlockResponse,
     ),

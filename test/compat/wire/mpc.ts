@@ -387,11 +387,6 @@ export const topics: Record<string, Samples> = {
         ),
       (encoded) => wire.readCertsRequest(encoded).range,
     ),
-    'request for compacted certificates': sample(
-      { readsCompacted: true },
-      () => wire.certsRequest([], undefined, true),
-      wire.readCertsRequest,
-    ),
     'response with a cursor': sample(
       { certificates: [], retirements: [], more: true, next: keyId },
       wire.certsResponse,

@@ -160,7 +160,6 @@ const announcement: Announcement = {
   term,
   resources: { freeMemory: 0.5, cpus: 4, load1: 0.25 },
   rosterEpoch: epoch,
-  configHash: 'ff',
   version: '0.2.0',
   name: 'host-a',
   settings: [['dht.replication', '3']],

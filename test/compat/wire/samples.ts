@@ -1,8 +1,8 @@
 /**
- * All wire samples and their recordings. Running this file records the samples that have no
- * recording yet, in `unreleased.txt`. It never changes an existing recording.
+ * All wire samples and their recordings. Running this file records the samples that differ from
+ * those of the previous release, in `unreleased.txt`.
  */
-import { appendFileSync, globSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { toHex } from '../../../src/base/bytes.ts';
 import * as caState from './ca-state.ts';
@@ -48,22 +48,23 @@ export const SAMPLES: ReadonlyMap<string, Sample> = new Map([
 ]);
 
 /** Each line of a recording is the name of a sample, a tab, and its bytes in hex. */
-export const RECORDED = globSync('*.txt', { cwd: import.meta.dirname }).flatMap((file) =>
-  readFileSync(join(import.meta.dirname, file), 'utf8')
-    .trimEnd()
-    .split('\n')
-    .map((line) => {
-      const [name = '', hex = ''] = line.split('\t');
-      return { file, name, hex };
-    }),
-);
+function recording(file: string): ReadonlyMap<string, string> {
+  const path = join(import.meta.dirname, file);
+  const lines = existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : [];
+  return new Map(lines.map((line) => line.split('\t') as [string, string]));
+}
 
-export const unrecorded = (): readonly string[] =>
-  [...SAMPLES.keys()].filter((name) => !RECORDED.some((line) => line.name === name));
+/** The messages of the previous release. */
+export const RELEASED = recording('released.txt');
+/** The messages that this version has added or changed. */
+export const UNRELEASED = recording('unreleased.txt');
+
+/** The lines of a recording of every sample, as this version writes it. */
+export const currentLines = (): readonly string[] =>
+  [...SAMPLES].map(([name, { write }]) => `${name}\t${toHex(write())}`);
 
 if (import.meta.main) {
-  for (const name of unrecorded()) {
-    const line = `${name}\t${toHex(SAMPLES.get(name)!.write())}\n`;
-    appendFileSync(join(import.meta.dirname, 'unreleased.txt'), line);
-  }
+  const released = new Set([...RELEASED].map((line) => line.join('\t')));
+  const lines = currentLines().filter((line) => !released.has(line));
+  writeFileSync(join(import.meta.dirname, 'unreleased.txt'), `${lines.join('\n')}\n`);
 }

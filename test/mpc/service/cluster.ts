@@ -5,7 +5,6 @@
 
 import type { ClusterId, Epoch, PeerId, Term } from '../../../src/base/brands.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../../../src/base/ports.ts';
-import { TAGS, tagSupport } from '../../../src/base/tags.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
@@ -178,8 +177,6 @@ export class TestCluster {
   discoveryError: string | undefined;
   /** Hosts that announce themselves as not ready. */
   readonly unready = new Set<PeerId>();
-  /** Hosts that announce no feature tags. */
-  readonly outdated = new Set<PeerId>();
   /** Hosts that outlier detection reports as slow, and those that it wants probed. */
   readonly slow = new Set<PeerId>();
   readonly probes = new Set<PeerId>();
@@ -303,11 +300,6 @@ export class TestCluster {
         },
         () => this.roster(),
       ),
-      tags: tagSupport({
-        self: peerId,
-        announced: (peer) => (this.outdated.has(peer) ? [] : TAGS),
-        isCurrent: (peer) => direct.connected().includes(peer),
-      }),
       reach: {
         roundTrip: (peer) => this.net.roundTrip(peerId, peer),
         isReady: (peer) => !this.unready.has(peer),

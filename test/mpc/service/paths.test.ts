@@ -12,7 +12,6 @@ import { openResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { checkSignRequest, planSignature } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import type { SignCall } from '../../../src/mpc/protocols/sign/sign-large.ts';
 import { examineSignature } from '../../../src/mpc/protocols/sign/signed-request.ts';
-import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
 import { DERIVATION_SUITES } from '../../../src/threshold/suite-names.ts';
 import { frostSuiteOf, SUITE_TABLE } from '../../../src/threshold/suites/index.ts';
 import type { FrostSuite } from '../../../src/threshold/types.ts';
@@ -229,36 +228,4 @@ it('signs a large message at several paths at once', async () => {
   expect(all.map((one) => isValid(one, LARGE))).toEqual([true, true, true]);
   expect(new Set(all.map(({ publicKey }) => publicKey)).size).toBe(3);
   expect(await ask(b, 'm/1')).toMatchObject({ signature: all[1]!.signature, cached: true });
-});
-
-describe('a holder of the previous release', () => {
-  it('gets nothing with a path, and still signs without one', async () => {
-    const { a, b, c, cluster } = await start('ed25519');
-    await sign(a);
-    cluster.outdated.add(b.peerId);
-    // `b` is the holder that `a` prefers.
-    cluster.net.far.set(c.peerId, 20);
-    cluster.net.frames.length = 0;
-    for (const path of ['m/1', 'm/2', 'm/3']) {
-      const signed = await sign(a, path, { fresh: true });
-      expect([isValid(signed), signed.attempts]).toEqual([true, 1]);
-    }
-    await a.party.drain(1_000);
-    const seen = cluster.net.frames.filter(({ to }) => to === b.peerId || to === undefined);
-    expect(seen.filter(({ topic }) => topic === TOPICS.session)).not.toEqual([]);
-    expect(seen.filter(({ body }) => Buffer.from(body).includes('frost'))).toEqual([]);
-    await cluster.kill(a);
-    expect(isValid(await sign(c, undefined, { fresh: true }))).toBe(true);
-  });
-
-  it('is named if a signature or a rule needs it', async () => {
-    const { a, b, c, cluster } = await start('ed25519');
-    for (const { peerId } of [b, c]) cluster.outdated.add(peerId);
-    const error = { code: 'NOT_SUPPORTED', why: expect.stringContaining(b.peerId) };
-    const allow = ['raw:path=any'];
-    const request = { name: 'other', suite: 'ed25519', threshold: 2, parties: 3, allow };
-    await expect(sign(a, 'm/1')).rejects.toMatchObject(error);
-    await expect(a.party.changeRules({ key, allow }, forever())).rejects.toMatchObject(error);
-    await expect(a.party.createKey(request, forever())).rejects.toMatchObject(error);
-  });
 });

@@ -125,7 +125,7 @@ describe('reloading the configuration', () => {
       ['announce', 2_000],
       ['cache', expect.objectContaining({ cacheEnabled: true, cacheMaxBytes: 1_048_576 })],
 
-      ['told', { configHash: expect.any(String), settings: [['sessions.timeout', '5s']] }],
+      ['told', { settings: [['sessions.timeout', '5s']] }],
     ]);
     expect(w.liveSettings.current.sessionTimeout).toBe(5_000);
     await w.reloading.reload();

@@ -35,7 +35,6 @@ function announcementOf(who: Signer, seq = 1, boot = 1): Uint8Array {
     capabilities: { suites: [], protocols: [] },
     load: 0,
     rosterEpoch: view.epoch,
-    configHash: '',
     version: '0.0.0',
   };
   return signAnnouncement(clusterId, who, announcement);

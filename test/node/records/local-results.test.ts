@@ -2,17 +2,15 @@
 
 import { expect, it } from 'vitest';
 import type { RequestId } from '../../../src/base/brands.ts';
-import { TAGS, tagSupport } from '../../../src/base/tags.ts';
 import { Counters } from '../../../src/dht/counters.ts';
 import { createRules } from '../../../src/dht/rules.ts';
 import { Journal } from '../../../src/dht/storage/journal.ts';
 import { resultAddress } from '../../../src/mpc/protocols/sign/machine/result.ts';
-import { canReadRecord, LocalResults } from '../../../src/node/records/local-results.ts';
+import { LocalResults } from '../../../src/node/records/local-results.ts';
 import { prepareRecord } from '../../../src/ucxl/locations.ts';
 import { recordNamespaces } from '../../../src/ucxl/namespaces.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { memoryDatastore } from '../../dht/fake-kad.ts';
-import { recordRules as realRules, resultOf } from '../../support/results.ts';
 import { memoryKeyValue, quietLogger, testRandom } from '../../support/world.ts';
 import { CLUSTER, hashOf, rules as recordRules, signBody, signers } from '../../ucxl/support.ts';
 
@@ -55,23 +53,4 @@ it('ignores a corrupt replica', async () => {
 it('refuses to keep the result of another request', async () => {
   const other = signBody(signers[0]!, hashOf('other'));
   await expect(open().keep(address, other)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
-});
-
-it('withholds only the results with a FROST path, and only from hosts without the tag', () => {
-  const [author, peer] = [signers[0]!, signers[1]!.peerId];
-  const kinds = realRules(author.peerId);
-  const records = [{}, { frost: { path: [7] } }].map((one) => resultOf(kinds, author, 'pay', one));
-  const readable = (announced: readonly string[]) => {
-    const tags = tagSupport({
-      self: author.peerId,
-      announced: () => announced,
-      isCurrent: () => true,
-    });
-    const canRead = canReadRecord(createRules(recordNamespaces(kinds)), tags);
-    return records.map((record) => canRead(peer, record));
-  };
-  expect([readable([]), readable(TAGS)]).toEqual([
-    [true, false],
-    [true, true],
-  ]);
 });

@@ -136,7 +136,6 @@ export class Process implements DiskUser {
       roster: () => [{ voters, members: voters.filter((id) => host.knows(id)) }],
       // The roster never changes here. test/ucxl/versions/member-changes.test.ts covers that.
       syncState: await SyncState.open(memoryKeyValue(), 0),
-      tags: { support: () => 'yes' },
       forked: (one, other) => checker.checkFork(one, other),
       refused: (peer, reason) => checker.fail('A5', `${host.name} refuses ${peer}: ${reason}`),
     });

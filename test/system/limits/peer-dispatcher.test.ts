@@ -13,7 +13,7 @@ import {
 } from '../../../src/system/limits/peer-dispatcher.ts';
 import { currentSender } from '../../../src/system/limits/sender.ts';
 import { nextTurn } from '../../../src/system/system.ts';
-import { RECORDED } from '../../compat/wire/samples.ts';
+import { RELEASED } from '../../compat/wire/samples.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
 const [MALLORY, BEN] = ['mallory', 'ben'] as [PeerId, PeerId];
@@ -94,9 +94,9 @@ describe('the dispatcher', () => {
     expect(handled.filter((one) => one !== 'ben 0')).toEqual(numbers.map((n) => `mallory ${n}`));
   });
 
-  it('admits every recorded message of earlier releases', () => {
+  it('admits every recorded message of the previous release', () => {
     const { dispatcher } = world();
-    const messages = RECORDED.flatMap(({ name, hex }) => {
+    const messages = [...RELEASED].flatMap(([name, hex]) => {
       const [, topic, kind] = /^topic (\S+): (\w+)/.exec(name) ?? [];
       return topic === undefined ? [] : [{ topic, kind, body: Buffer.from(hex, 'hex') }];
     });

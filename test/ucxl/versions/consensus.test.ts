@@ -194,7 +194,12 @@ describe('A11: a conditional write', () => {
         lie === 'a huge round'
           ? { answer: 'outdated' as const, promised: Number.MAX_SAFE_INTEGER }
           : { answer: 'yes' as const, promised: 9, accepted };
-      const response = wire.encodeReserveResponse({ ...vote, by: null, versions: [] });
+      const response = wire.encodeReserveResponse({
+        ...vote,
+        by: null,
+        versions: [],
+        status: { epoch: 0, members: 0, voters: 0 },
+      });
       lan.override(b, TOPICS.reserve, () => async () => response);
       lan.latency = (to) => pause(lan.clock, to === idOf(c) ? 20 : 1);
       await lan.runUntilSettled(putText(a, 'mine', { ifVersion: 0 }));

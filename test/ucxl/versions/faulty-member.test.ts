@@ -67,7 +67,8 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
 const sync = (host: TestHost, from: TestHost) => host.exchange.antiEntropy.sync(from.signer.peerId);
 const feedOf = (ids: readonly VersionId[], incarnation = UNKNOWN_INCARNATION) =>
   wire.encodeFeedPage({ life: incarnation, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
-const listOf = (ids: readonly VersionId[]) => wire.encodeListResponse({ sums: new Map(), ids });
+const listOf = (ids: readonly VersionId[]) =>
+  wire.encodeListResponse({ sums: new Map(), ids, status: { epoch: 0, members: 0, voters: 0 } });
 const getResponseOf = (versions: readonly Version[], done = versions.length) =>
   wire.encodeGetResponse({ done, versions: versions.map((one) => one.envelope), contents: [] });
 
@@ -101,7 +102,14 @@ describe('P3: responses during replication', () => {
       const byId = new Map(orphans.map((orphan) => [orphan.id, orphan]));
       const sums = new Map([['00', { count: 1, total: 1n }]]);
       respond(TOPICS.feed, feedOf([]));
-      respond(TOPICS.ids, wire.encodeListResponse({ sums, ids: [...byId.keys()].sort() }));
+      respond(
+        TOPICS.ids,
+        wire.encodeListResponse({
+          sums,
+          ids: [...byId.keys()].sort(),
+          status: { epoch: 0, members: 0, voters: 0 },
+        }),
+      );
       let sentBytes = 0;
       lan.override(mallory, TOPICS.get, () => async (_, body) => {
         // Respond to a request for an invented parent with yet another orphan.

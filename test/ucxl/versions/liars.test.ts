@@ -111,7 +111,9 @@ describe('a sync is aborted if a response goes back', () => {
     const ids = Array.from({ length: MAX_IDS }, () => id as VersionId);
     lan.override(liar, TOPICS.ids, (honest) => async (from, body) => {
       const isForDigests = decodeListRequest(body).bytes.length === 0;
-      return isForDigests ? honest(from, body) : encodeListResponse({ sums: new Map(), ids });
+      return isForDigests
+        ? honest(from, body)
+        : encodeListResponse({ sums: new Map(), ids, status: { epoch: 0, members: 0, voters: 0 } });
     });
     await follow(liar);
     lan.cut = () => true;

@@ -37,7 +37,12 @@ async function race(delayMs: (writer: PeerId, voter: PeerId) => number): Promise
     held.set(voter, state);
     await pause(clock, delayMs(by, voter));
     if (voter === a || voter === b) throw new Error('unreachable');
-    return { answer: reply === 'claimed' ? reply : 'yes', by: state?.by ?? null, versions: [] };
+    return {
+      answer: reply === 'claimed' ? reply : 'yes',
+      by: state?.by ?? null,
+      versions: [],
+      status: { epoch: 0, members: 0, voters: 0 },
+    };
   };
   const results = [c, d, e].map((self, i) => {
     const client = new ReservationClient({

@@ -188,7 +188,6 @@ export class TestLan {
       reserve,
       roster: () => this.roster(self),
       syncState: await SyncState.open(disk.sub('node'), 0),
-      tags: { support: () => 'yes' },
       forked: (one, other) => forks.push([one.id, other.id]),
       refused: (_peer, reason) => refused.push(reason),
       onRollback: (peer) => rollbacks.push(peer),

@@ -16,13 +16,12 @@ import { readReturnedShare } from '../../keys/returned-share.ts';
 import { checkCommon, sizeOf } from '../../policy/policy.ts';
 import { checkProgram } from '../../policy/policy-program.ts';
 import { RateQueue } from '../../policy/rate-queue.ts';
-import { needsUpgrade, tooFewHolders } from '../../request-errors.ts';
+import { tooFewHolders } from '../../request-errors.ts';
 import { membership } from '../../runtime/plan.ts';
 import { waitForPeers } from '../../runtime/presence.ts';
 import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
-import { outdatedHolders, wireOptions } from '../../signing-options.ts';
 import type { SignatureResult } from '../../types.ts';
 import { awaitsOperator, checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
@@ -377,15 +376,12 @@ export class SignRequests {
     return holds ? shares.open(key) : undefined;
   }
 
-  /** @throws NOT_SUPPORTED, INSUFFICIENT_PARTIES, INTERRUPTED. */
+  /** @throws INSUFFICIENT_PARTIES, INTERRUPTED. */
   async #requireHolders(request: CheckedRequest, signal: AbortSignal): Promise<void> {
     const { key, until } = request;
     const { parties, threshold, name } = key;
     const { deps } = this.#context;
-    const outdated = wireOptions(request.options).frost ? outdatedHolders(parties, deps.tags) : [];
-    const holders = parties.map(({ peerId }) => peerId).filter((peer) => !outdated.includes(peer));
-    if (holders.length < threshold)
-      throw needsUpgrade(`key ${name} cannot sign with a derivation path yet`, outdated);
+    const holders = parties.map(({ peerId }) => peerId);
     const maxMs = until - deps.clock.now();
     const missing = await waitForPeers(holders, threshold, deps, signal, maxMs);
     const have = holders.length - missing.length;

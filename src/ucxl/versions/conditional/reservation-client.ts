@@ -345,7 +345,13 @@ export class ReservationClient {
       return { ...vote, accepted: { round: accepted.round, proposal } };
     } catch (thrown) {
       if (peer === self && thrown instanceof BzzzError && thrown.code === 'DISK_FAILED')
-        return { answer: 'silent', by: null, versions: [], diskError: thrown };
+        return {
+          answer: 'silent',
+          by: null,
+          versions: [],
+          status: this.#deps.status(),
+          diskError: thrown,
+        };
       return this.#failed(peer, thrown);
     }
   }

@@ -23,8 +23,8 @@ import {
   type BallotPage,
   MAX_HEADS,
   MAX_PAGE_BALLOTS,
+  type ReserveAnswer,
   type ReserveRequest,
-  type ReserveResponse,
   type WireBallot,
   type WireProposal,
 } from '../sync/wire.ts';
@@ -117,7 +117,7 @@ export class ReservationVoter {
    * Handles a request to reserve or release.
    * @throws INVALID_ADDRESS; BAD_MESSAGE; BUSY; DISK_FAILED.
    */
-  async vote(by: PeerId, request: ReserveRequest): Promise<ReserveResponse> {
+  async vote(by: PeerId, request: ReserveRequest): Promise<ReserveAnswer> {
     const { voters, mustAbstain } = this.#deps;
     if (request.voters !== hashOfVoters(voters()))
       return { answer: 'voters', by: null, versions: [] };
@@ -129,7 +129,7 @@ export class ReservationVoter {
     };
   }
 
-  async #vote(key: string, by: PeerId, request: ReserveRequest): Promise<ReserveResponse> {
+  async #vote(key: string, by: PeerId, request: ReserveRequest): Promise<ReserveAnswer> {
     const { at, id, old, ends } = request;
     if (ends) {
       this.#step(key, { type: 'end', by, id });
@@ -144,7 +144,7 @@ export class ReservationVoter {
     key: string,
     by: PeerId,
     { at, seq, id, old, round }: ReserveRequest,
-  ): Promise<ReserveResponse> {
+  ): Promise<ReserveAnswer> {
     // A writer that names a round has not stored its version. If that is here, it gets the heads.
     const first = round === undefined ? await this.#firstArrived(at, seq, id) : undefined;
     const heads = await this.#deps.store.topHeads(at, MAX_HEADS);

@@ -19,10 +19,7 @@ export interface SearchOptions {
   readonly removed?: boolean;
   /** Hides the other addresses, also from `next`. */
   readonly isVisible?: ((address: Address) => boolean) | undefined;
-  /**
-   * Adds `by` and `request`. That reads each version, because release 0.3 rejects an index with a new
-   * field.
-   */
+  /** Adds `by` and `request`. The index lacks them, so that reads each version. */
   readonly withUsers?: boolean;
   /** Receives each match, including the deleted addresses that the page leaves out. */
   readonly onMatch?: ((entry: LatestEntry) => void) | undefined;

@@ -130,7 +130,7 @@ export class QuorumReader {
     const { self, roster, status, clock, direct, speed, hasCaughtUp, isConnecting } = this.#deps;
     const startMs = clock.now();
     const hedgeMs = Math.min(HEDGE.maxMs, Math.max(HEDGE.minMs, HEDGE.factor * this.#averageMs));
-    const synced = new Map<PeerId, SyncStatus | undefined>();
+    const synced = new Map<PeerId, SyncStatus>();
     const responses = new Map<PeerId, R>();
     const respondersWith = (test: (response: R) => boolean): Responders =>
       new Map([...responses].flatMap(([peer, one]) => (test(one) ? [[peer, one.status]] : [])));

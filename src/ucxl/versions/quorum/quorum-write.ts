@@ -34,7 +34,7 @@ const RETRY_MS = { first: 25, longest: 200 };
 /** This host must have stored the version. */
 export class QuorumWrite {
   readonly #deps: QuorumWriteDeps;
-  readonly #holders: Map<PeerId, SyncStatus | undefined>;
+  readonly #holders: Map<PeerId, SyncStatus>;
   readonly #firstEpoch: number;
 
   /** @param holders the peers that are known to have the version. */
@@ -44,7 +44,7 @@ export class QuorumWrite {
     this.#firstEpoch = epochOf(deps.roster());
   }
 
-  add(peer: PeerId, status: SyncStatus | undefined): void {
+  add(peer: PeerId, status: SyncStatus): void {
     this.#holders.set(peer, status);
   }
 
@@ -58,7 +58,7 @@ export class QuorumWrite {
 
   /** Whether this host or a holder has received another roster entry since the write began. */
   get hasRosterChanged(): boolean {
-    const epochs = [...this.#holders.values()].map((status) => status?.epoch ?? 0);
+    const epochs = [...this.#holders.values()].map(({ epoch }) => epoch);
     return Math.max(epochOf(this.#deps.roster()), ...epochs) > this.#firstEpoch;
   }
 

@@ -16,7 +16,6 @@ import { Listeners } from '../../../base/listeners.ts';
 import { unlessAborted } from '../../../base/pause.ts';
 import type { Cancel, Direct, Env } from '../../../base/ports.ts';
 import { type PeerSpeed, slowLast } from '../../../base/slow-peers.ts';
-import type { TagSupport } from '../../../base/tags.ts';
 import { Task } from '../../../base/task.ts';
 import {
   type Configurations,
@@ -42,7 +41,6 @@ export interface StateTransferDeps extends Pick<Env, 'clock' | 'log'> {
   readonly syncState: SyncState;
   readonly direct: Pick<Direct, 'request' | 'handle' | 'connected'>;
   readonly speed: Pick<PeerSpeed, 'isSlow'>;
-  readonly tags: Pick<TagSupport, 'support'>;
   readonly antiEntropy: Pick<VersionAntiEntropy, 'pullAll'>;
   readonly fetcher: Pick<SmallContentFetcher, 'fetchAllFrom'>;
   readonly ballots: {
@@ -199,7 +197,7 @@ export class StateTransfer {
     const { epoch, restored } = before;
     this.#lastEpoch = epoch;
     const wasLearner = this.isLearner;
-    const sources = new Map<PeerId, SyncStatus | undefined>([[self, before]]);
+    const sources = new Map<PeerId, SyncStatus>([[self, before]]);
     // A restored host has also lost its part of the current epoch's writes.
     const isCovered = (group: Group): boolean =>
       coversEpochs(roster, group, sources, restored ? epoch + 1 : epoch);
@@ -264,25 +262,21 @@ export class StateTransfer {
   }
 
   /** @returns the peer's status before the copy. */
-  async #copyVersions(
-    peer: PeerId,
-    epoch: number,
-    signal: AbortSignal,
-  ): Promise<SyncStatus | undefined> {
+  async #copyVersions(peer: PeerId, epoch: number, signal: AbortSignal): Promise<SyncStatus> {
     const { antiEntropy } = this.#deps;
     const report = await unlessAborted(signal, this.#reportOf(peer));
-    if (report?.isDisabled) throw new BzzzError('BUSY', `the sync backend of ${peer} is local`);
-    if (report !== undefined && report.status.epoch < epoch)
+    if (report.isDisabled) throw new BzzzError('BUSY', `the sync backend of ${peer} is local`);
+    if (report.status.epoch < epoch)
       throw new BzzzError('BUSY', `${peer} has not received roster epoch ${epoch} yet`);
-    this.#totalBytes = Math.max(this.#totalBytes, report?.bytes ?? 0);
+    this.#totalBytes = Math.max(this.#totalBytes, report.bytes);
     let isWhole = await antiEntropy.pullAll(peer, signal);
-    if (report !== undefined && report.open > 0) {
+    if (report.open > 0) {
       await this.#copyBallots(peer, signal);
       // The peer has deleted the ballots of the versions that it stored in the meantime.
       isWhole = await antiEntropy.pullAll(peer, signal);
     }
     // A damaged copy proves as little as a restored one.
-    return isWhole ? report?.status : { epoch, members: 0, voters: 0, restored: true };
+    return isWhole ? report.status : { epoch, members: 0, voters: 0, restored: true };
   }
 
   async #copyBallots(peer: PeerId, signal: AbortSignal): Promise<void> {
@@ -298,26 +292,20 @@ export class StateTransfer {
     throw new BzzzError('TIMEOUT', `timed out copying the conditional writes of ${peer}`);
   }
 
-  /** @returns undefined if the peer runs 0.6. */
-  async #reportOf(peer: PeerId): Promise<SyncReport | undefined> {
-    const { direct, tags } = this.#deps;
-    const support = tags.support(peer, 'transfer/1');
-    if (support === 'unknown')
-      throw new BzzzError('PEER_UNREACHABLE', `${peer} has not announced itself yet`);
-    if (support === 'no') return undefined;
-    return transferRpc.call(direct, peer, {}, LIMITS.directRequestMs);
+  #reportOf(peer: PeerId): Promise<SyncReport> {
+    return transferRpc.call(this.#deps.direct, peer, {}, LIMITS.directRequestMs);
   }
 
   /**
    * Whether a member is synced for the voters up to this host's epoch. True if that cannot happen,
-   * because either host does not replicate or the member runs 0.6.
+   * because either host does not replicate.
    */
   async isSynced(peer: PeerId): Promise<boolean> {
     const { self, roster, isEnabled, log } = this.#deps;
     if (!isEnabled()) return true;
     try {
       const report = peer === self ? { status: this.status } : await this.#reportOf(peer);
-      if (report === undefined || 'isDisabled' in report) return true;
+      if ('isDisabled' in report) return true;
       return report.status.restored !== true && report.status.voters >= epochOf(roster());
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to ask whether a host has caught up');

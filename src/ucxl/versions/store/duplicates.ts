@@ -8,8 +8,7 @@
  *   write as the latest version. That depends only on the feed up to the copy, so a replay agrees
  *   with the live stream.
  *
- * Everything is derived from the rows of admission.ts, so it also holds for versions that releases
- * since 0.3 have stored.
+ * Everything is derived from the rows of admission.ts, so nothing more is stored.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';

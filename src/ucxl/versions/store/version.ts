@@ -44,15 +44,9 @@ export interface VersionBody {
   readonly type: string;
   /** The client's idempotency key in hex. A retry with the same key creates no second version. */
   readonly request?: string;
-  /**
-   * Set on a deletion that also erases the content of earlier versions (purge-rule.ts). Release 0.3
-   * stores and relays it as a plain deletion.
-   */
+  /** Set on a deletion that also erases the content of earlier versions (purge-rule.ts). */
   readonly isPurge?: true;
-  /**
-   * The user for whom the author wrote the version, according to the author. Release 0.3 stores and
-   * relays it unchanged.
-   */
+  /** The user for whom the author wrote the version, according to the author. */
   readonly by?: string;
   /**
    * Set on an unconditional write whose author first read a quorum. Its rank then puts it after
@@ -76,7 +70,7 @@ export type Rank = Pick<Version, 'seq' | 'id'>;
 export const DEFAULT_TYPE = 'application/octet-stream';
 /**
  * A media type is sent in an HTTP header. Only a faulty author signs one with other characters, but
- * its version is still accepted, because earlier releases accept it.
+ * its version is still accepted, because other versions may descend from it.
  */
 const PRINTABLE_ASCII = /^[ -~]*$/;
 const TYPE_BYTES = 128;
@@ -93,7 +87,7 @@ const schema = wireObject({
   size: z.int().min(0).max(LIMITS.chunkedBytes),
   type: field.text(TYPE_BYTES),
   request: field.bytes(REQUEST_BYTES).exactOptional(),
-  // Release 0.3 accepts any value in these fields, and all hosts must accept the same versions.
+  // A host that does not know a field accepts any value, and all hosts must accept the same versions.
   purge: z.unknown().optional(),
   by: z.unknown().optional(),
   ordered: z.unknown().optional(),

@@ -35,7 +35,7 @@ interface PushAck {
   readonly lacksContent: boolean;
   /** The peer confirmed the version for a conditional write. */
   readonly isConfirmed: boolean;
-  readonly status: SyncStatus | undefined;
+  readonly status: SyncStatus;
 }
 
 export type AckListener = (peer: PeerId, ack: PushAck) => void;

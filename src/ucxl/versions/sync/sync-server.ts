@@ -33,8 +33,8 @@ import {
   type FeedRequest,
   type GetRequest,
   type GetResponse,
+  type Listing,
   type ListRequest,
-  type ListResponse,
   MAX_COPIES,
   MAX_HEADS,
   MAX_IDS,
@@ -42,9 +42,10 @@ import {
   MAX_WANTS,
   type Push,
   type PushStatus,
+  type ReserveAnswer,
   type ReserveRequest,
-  type ReserveResponse,
   TOPICS,
+  type WithStatus,
 } from './wire.ts';
 
 export interface SyncServerDeps {
@@ -58,11 +59,11 @@ export interface SyncServerDeps {
   /**
    * Votes on a writer's request to reserve an address for a conditional (compare-and-swap) write.
    */
-  readonly vote: (from: PeerId, load: ReserveRequest) => Promise<ReserveResponse>;
+  readonly vote: (from: PeerId, load: ReserveRequest) => Promise<ReserveAnswer>;
   /** Votes on the version that such a writer then proposes. */
   readonly accept: (from: PeerId, request: AcceptRequest) => Promise<AcceptAnswer>;
   /** Adds this host's sync status to a response that counts toward a quorum. */
-  readonly withStatus: <T extends object>(work: () => Promise<T>) => Promise<T>;
+  readonly withStatus: <T extends object>(work: () => Promise<T>) => Promise<T & WithStatus>;
   readonly log: Logger;
   readonly pages: PageSizes;
   readonly checkpoints: FeedCheckpoints;
@@ -160,7 +161,7 @@ async function provesRollback(
 async function handleList(
   { store }: HandlerDeps,
   { bytes, after, at, copies }: ListRequest,
-): Promise<ListResponse> {
+): Promise<Listing> {
   if (at !== undefined) {
     const heads = await store.topHeads(at, MAX_HEADS);
     const more = copies && heads.length > 0 ? await store.duplicates.recentAt(at, MAX_COPIES) : [];

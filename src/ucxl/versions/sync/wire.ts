@@ -55,16 +55,15 @@ const incarnationId = z.string().regex(/^[0-9a-f]{32}$/);
 const envelope = field.bytesUpTo(LIMITS.versionBytes + 512);
 const content = field.bytesUpTo(LIMITS.contentBytes);
 
-const statusSchema = wireObject({
+const status = wireObject({
   epoch: field.uint,
   members: field.uint,
   voters: field.uint,
   restored: z.literal(true).exactOptional(),
 });
-const status = statusSchema.exactOptional();
-/** A response that counts toward a quorum. A host that runs 0.6 omits the status. */
-interface WithStatus {
-  readonly status?: SyncStatus;
+/** A response that counts toward a quorum. */
+export interface WithStatus {
+  readonly status: SyncStatus;
 }
 
 const pushSchema = wireObject({
@@ -188,10 +187,11 @@ const listResponseSchema = wireObject({
   status,
 });
 /** Either range digests or ids. `sums` is the wire name of the digests. */
-export interface ListResponse extends WithStatus {
+export interface Listing {
   readonly sums: RangeDigests;
   readonly ids: readonly VersionId[];
 }
+export type ListResponse = Listing & WithStatus;
 export const encodeListResponse = ({ sums, ids, ...rest }: ListResponse): Uint8Array =>
   encode({ ...rest, sums: digestsToWire(sums), ids: ids.map(fromId) });
 /** @throws BAD_MESSAGE. */
@@ -295,7 +295,7 @@ const reserveResponseSchema = wireObject({
   status,
 });
 /** A voter's response to a reservation request. */
-export interface ReserveResponse extends WithStatus {
+export interface ReserveAnswer {
   /**
    * `yes`: granted. `other`: the voter has different heads. `claimed`: another host holds the
    * reservation. `voters`: the voter sets differ. `behind`: the voter lacks the old version.
@@ -312,6 +312,7 @@ export interface ReserveResponse extends WithStatus {
   /** With `yes`, the proposal that the voter last accepted for this number. */
   readonly accepted?: Accepted<WireProposal>;
 }
+export type ReserveResponse = ReserveAnswer & WithStatus;
 export const encodeReserveResponse = (response: ReserveResponse): Uint8Array => encode(response);
 export const decodeReserveResponse = (bytes: Uint8Array): ReserveResponse =>
   decode('reservation response', reserveResponseSchema, bytes, 131_072);
@@ -372,7 +373,7 @@ export const transferRpc = rpc(
   messageCodec<SyncReport>(
     'state transfer response',
     wireObject({
-      status: statusSchema,
+      status,
       bytes: field.uint,
       open: field.uint,
       isDisabled: z.literal(true).exactOptional(),
