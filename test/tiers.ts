@@ -48,7 +48,6 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/automatic-snapshots',
   'cluster/backup',
   'cluster/blackbox-hosts',
-  'cluster/block-files',
   'cluster/ca-restore',
   'cluster/churn',
   'cluster/client-browser',

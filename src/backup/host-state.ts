@@ -26,14 +26,13 @@ import { shellQuote } from '../base/shell-quote.ts';
 import { isOutOfDescriptors } from '../base/system-reason.ts';
 import type { Config } from '../config/config.ts';
 import { decrypt, encrypt, KEY_BYTES, takeKey, wipe } from '../mpc/keys/sharefile.ts';
-import { RECOVERY_TABLE, readRecoveryList } from '../mpc/protection/protection.ts';
+import { RECOVERY_TABLE } from '../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../mpc/protection/recovery-key.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
 import type { Checkpoint } from '../roster/chain.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { installIdentity } from '../storage/creation.ts';
 import { type DataDirPaths, writePrivateFile } from '../storage/datadir.ts';
-import { encodeFormatRow, formatFile, raiseFormat } from '../storage/format.ts';
 import {
   type Encryption,
   encodeHostKey,
@@ -177,7 +176,7 @@ export class HostStateReader {
   }
 
   /** Yields the rows that a backup adds for the listener, the access lists and all tokens. */
-  async *backupItems(hasCa = false): AsyncGenerator<BackupItem> {
+  async *backupItems(): AsyncGenerator<BackupItem> {
     const { files, tokens, accessLists, random } = this.#deps;
     const listener = await this.#listener();
     const [plain, identity] = [encode(listener), privateKeyToProtobuf(files.key)];
@@ -187,11 +186,6 @@ export class HostStateReader {
     const lists = await recentLists(accessLists);
     for (const row of suspendedRows(lists)) yield { table: ACCESS_TABLE, row };
     for (const row of tokens.export()) yield { table: SUSPENDED_TOKENS, row };
-    // Releases 0.2 and 0.3 would ignore these features. This row keeps their daemons from starting.
-    const features = hasList(await this.#recoveryRows()) ? ['recovery'] : [];
-    if (lists.length > 0) features.push('access');
-    if (hasCa) features.push('ca');
-    if (features.length > 0) yield { table: 'node', row: ['format', encodeFormatRow(0, features)] };
   }
 
   async #recoveryRows(): Promise<Row[]> {
@@ -221,8 +215,6 @@ export class HostStateReader {
     return { tlsKey: tlsKey ?? null, settings: settingsOf(config) };
   }
 }
-
-const hasList = (rows: readonly Row[]): boolean => readRecoveryList(rows).length > 0;
 
 const hasUsers = (state: HostState): boolean =>
   state.accessList !== undefined || state.hasListRows === true;
@@ -307,8 +299,6 @@ export async function restoreHostState(
   { source, random }: Pick<Encryption, 'source' | 'random'>,
 ): Promise<void> {
   const key = parseIdentity(state.identity);
-  if (hasList(state.recoveryList)) await raiseFormat(root, formatFile(paths.db), 'recovery');
-  if (hasUsers(state)) await raiseFormat(root, formatFile(paths.db), 'access');
   for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
   for (const row of state.tokens) await root.sub(SUSPENDED_TOKENS).put(...row);
   // This synced write also makes the earlier rows durable.
@@ -318,7 +308,7 @@ export async function restoreHostState(
     const file = await encodeHostKey('httpKey', state.tlsKey, encryption);
     await writePrivateFile(paths.httpKey, file, 'replace');
   }
-  await installIdentity(paths, root, key, encryption);
+  await installIdentity(paths, key, encryption);
 }
 
 /** Tells the owner what API clients need before they work again. */

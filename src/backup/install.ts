@@ -17,7 +17,7 @@ import { basename, join } from 'node:path';
 import { taggedHashHex } from '../base/bytes.ts';
 import { BzzzError, errorText, toBzzzError } from '../base/errors.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../storage/datadir.ts';
-import { formatFile } from '../storage/format.ts';
+import { formatFile, migrateDataDir } from '../storage/format.ts';
 import { requireUnlocked } from '../storage/integrity.ts';
 import { clearFailure } from '../storage/last-failure.ts';
 import { openStore, type Store } from '../storage/store.ts';
@@ -74,7 +74,12 @@ export async function installDataDir(
     try {
       await mkdir(staged.dir, { mode: 0o700 });
       const store = await openStore(staged.db, 'create', { isBulkLoad: true });
-      const obsolete = await build(staged, store).finally(() => store.close());
+      const obsolete = await build(staged, store)
+        .then(async (paths) => {
+          await migrateDataDir(store.root, staged.db);
+          return paths;
+        })
+        .finally(() => store.close());
       await checkReplaceable(paths, force, true);
       return await swap(paths, staged, built, obsolete);
     } finally {

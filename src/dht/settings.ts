@@ -99,13 +99,6 @@ export const DHT_SETTINGS = {
     'Disk space for stored files on this host, from which all their quotas are derived',
     { defaultText: '32GiB', live: true },
   ),
-  storageBlockFiles: defineSetting(
-    'storage.block_files',
-    'BZZZ_STORAGE_BLOCK_FILES',
-    is.bool,
-    true,
-    'Store content over 1 MiB in files; false moves it into the database, where release 0.3 can read it',
-  ),
 } as const;
 
 export type DhtSettings = ValuesOf<typeof DHT_SETTINGS>;

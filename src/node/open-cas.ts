@@ -21,12 +21,11 @@ export interface Cas {
 }
 
 export async function openCas(core: Core, { accessLists }: Users): Promise<Cas> {
-  const { store, files, settings, network, records, keyring, party, access } = core;
+  const { store, settings, network, records, keyring, party, access } = core;
   const { clock, random, logOf } = core;
   const { self } = core.roster;
   const authorities = await openAuthorities({
     store,
-    files,
     keyring,
     network,
     diskRollbacks: records.diskRollbacks,

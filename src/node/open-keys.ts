@@ -8,7 +8,7 @@ import { preloadForKeys } from '../mpc/keys/preload.ts';
 import { Protection } from '../mpc/protection/protection.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
-import { formatFile, raiseFormat } from '../storage/format.ts';
+import { markList } from '../storage/list-markers.ts';
 import { openShares } from '../storage/shares.ts';
 import type { Keys, LocalCore } from './core.ts';
 
@@ -30,6 +30,8 @@ export async function openKeys(local: LocalCore): Promise<Keys> {
     clock,
     log: logOf('keys'),
   });
+  // A restore stores the list without its marker.
+  if (protection.isEnabled) await markList(files.paths.db, 'recovery');
   const keyring = await Keyring.open({
     kv: store.root.sub('keys'),
     local: store.root.sub('node'),
@@ -37,9 +39,6 @@ export async function openKeys(local: LocalCore): Promise<Keys> {
     self,
     clusterId,
     roster: () => roster.view,
-    beforeCompacted: () => raiseFormat(store.root, formatFile(files.paths.db), 'history'),
-    beforeOwned: () => raiseFormat(store.root, formatFile(files.paths.db), 'owned'),
-    beforeEcdsaDelegate: () => raiseFormat(store.root, formatFile(files.paths.db), 'delegate'),
     log: logOf('keys'),
   });
   preloadForKeys(keyring, logOf('keys'));

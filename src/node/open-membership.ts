@@ -32,7 +32,6 @@ export async function openMembership(run: Run, given: NodeFiles): Promise<LocalC
   if (expected === undefined || roster.status !== 'stranger')
     await pinAnchors(joining, given.invitation, roster);
   const files = await pinned();
-  await guardHardenedRoster(run, roster);
   const abstention = await loadAbstention({
     store: store.root.sub('node'),
     roster,
@@ -90,15 +89,6 @@ async function openRoster(run: Run, { genesis, invitation }: NodeFiles): Promise
   const { clusterName, members } = roster.view;
   checkAgainstRoster(effective, { clusterName, role: members.get(roster.self)?.role });
   return roster;
-}
-
-/** Release 0.4 would take a hardened roster for a corrupt one. A newer data format tells it why. */
-function guardHardenedRoster(run: Run, roster: RosterService): Promise<void> {
-  const check = async (): Promise<void> => {
-    if (roster.view.hardenedAt !== undefined) await run.store.format.raise('harden', run);
-  };
-  roster.onChange(() => void check());
-  return check();
 }
 
 /** Deletes the invitation file once the node is admitted, because it contains a secret. */

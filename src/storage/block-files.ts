@@ -1,29 +1,22 @@
 /**
  * The folder of block files, which hold the bytes of large content (src/dht/blocks/block-disk.ts).
  * It is inside the database's folder, so that the files always move together with their index.
- * Older releases cannot read it, so the data format is raised before the first file is written.
  * @module
  */
-import { mkdir, open, readdir, rmdir, unlink } from 'node:fs/promises';
+import { mkdir, open, readdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DiskReserve } from '../base/disk-reserve.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
-import type { KeyValue } from '../base/ports.ts';
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { ignoreMissing, syncDir } from '../system/atomic-write.ts';
-import { formatFile, lowerFormat, raiseFormat } from './format.ts';
 import { SpaceKeeper } from './space-keeper.ts';
 import { WriteWatchdog } from './write-watchdog.ts';
 
 const FILE_NAME = /^\d{12}$/;
 
-/**
- * @param db the database's folder.
- * @param root the whole store.
- */
+/** @param db the database's folder. */
 export function blockFiles(
   db: string,
-  root: KeyValue,
   reserve: DiskReserve = new SpaceKeeper(db),
   watchdog = new WriteWatchdog(),
 ): BlockFiles {
@@ -31,7 +24,6 @@ export function blockFiles(
   const pathOf = (id: number): string => join(dir, String(id).padStart(12, '0'));
   let prepared: Promise<void> | undefined;
   const prepare = async (): Promise<void> => {
-    await raiseFormat(root, formatFile(db), 'blocks');
     // Not recursive: a data directory that was moved away must not be created again.
     await mkdir(dir, { mode: 0o700 }).catch((thrown: unknown) => {
       if (systemCode(thrown) !== 'EEXIST') throw thrown;
@@ -77,12 +69,6 @@ export function blockFiles(
       return true;
     }),
     remove: writing((id) => unlink(pathOf(id)).catch(ignoreMissing)),
-    retire: onDisk(async () => {
-      prepared = undefined;
-      await lowerFormat(root, formatFile(db), 'blocks');
-      // The folder may be missing, or have files that bzzz did not create. Neither matters.
-      await rmdir(dir).catch(() => {});
-    }),
   };
 }
 

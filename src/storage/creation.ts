@@ -12,14 +12,14 @@ import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { KeyValue } from '../base/ports.ts';
 import { systemRandom } from '../system/system.ts';
 import type { NodeFiles } from './cluster.ts';
 import { loadGenesis } from './cluster.ts';
 import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
-import { formatFile, formatRows, lastRun, raiseFormat, writeFormat } from './format.ts';
+import { formatFile, writeFormat } from './format.ts';
 import { type Encryption, encryptExistingTlsKey } from './host-keys.ts';
 import { loadPeerId, newIdentity, peerIdOf, saveIdentity } from './identity.ts';
+import { formatRows, lastRun } from './migrations/migrate.ts';
 import { keySource } from './shares.ts';
 import { openStore, type Store } from './store.ts';
 
@@ -53,7 +53,7 @@ export async function createNode<T>(
     const peerId = peerIdOf(key);
     const written = await writeCluster(peerId);
     const source = keySource(paths, passphrase, systemRandom);
-    await installIdentity(paths, store.root, key, { source, random: systemRandom, peerId });
+    await installIdentity(paths, key, { source, random: systemRandom, peerId });
     return { peerId, written };
   } finally {
     await store.close();
@@ -66,14 +66,10 @@ export async function createNode<T>(
  */
 export async function installIdentity(
   paths: DataDirPaths,
-  root: KeyValue,
   key: Ed25519PrivateKey,
   encryption: Encryption,
 ): Promise<void> {
-  if (encryption.source.kind === 'passphrase') {
-    await raiseFormat(root, formatFile(paths.db), 'identity');
-    await encryptExistingTlsKey(paths, encryption);
-  }
+  if (encryption.source.kind === 'passphrase') await encryptExistingTlsKey(paths, encryption);
   await saveIdentity(paths, key, encryption);
 }
 

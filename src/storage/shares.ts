@@ -12,7 +12,7 @@ import { Keystore, type KeystoreDeps } from '../mpc/keys/keystore.ts';
 import { dropUnusedKek, type RotationResult, rotateKek } from '../mpc/keys/rotate-kek.ts';
 import { loadGenesis } from './cluster.ts';
 import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
-import { formatFile, lowerFormat, raiseFormat } from './format.ts';
+import { migrateDataDir } from './format.ts';
 import { commitHostKeys, encryptedFor, stageHostKeys } from './host-keys.ts';
 import { loadPeerId } from './identity.ts';
 import { openStore, type Store } from './store.ts';
@@ -85,6 +85,7 @@ export async function changePassphrase(
   }
   const store = await openStore(paths.db, 'existing');
   try {
+    await migrateDataDir(store.root, paths.db);
     const to = keySource(paths, wanted, random);
     const old = current === wanted ? to : keySource(paths, current, random);
     const wasEncrypted = (await encryptedFor(paths, 'identityKey')) !== undefined;
@@ -93,7 +94,6 @@ export async function changePassphrase(
       // If the shares already use the new passphrase, the old file may have been deleted.
       const sources = (await exists(old.path)) ? [old, to] : [to];
       await stageHostKeys(paths, sources, encrypts ? { source: to, random, peerId } : undefined);
-      if (encrypts) await raiseFormat(store.root, formatFile(paths.db), 'identity');
     };
     const owner = { clusterId: genesis.clusterId, self: peerId };
     const done = await rotateKek(
@@ -101,7 +101,6 @@ export async function changePassphrase(
       { from: (kind) => (kind === 'file' ? keyFile(paths.shareKey, random) : old), to, prepare },
     );
     await commitHostKeys(paths);
-    if (!encrypts) await lowerFormat(store.root, formatFile(paths.db), 'identity');
     await dropKeyFile(paths, to);
     return done;
   } finally {

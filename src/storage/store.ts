@@ -18,7 +18,6 @@ import { releaseBallast } from './ballast.ts';
 import { blockFiles } from './block-files.ts';
 import { availableSpace, type FreeSpace, shortage, spaceToOpen } from './disk-space.ts';
 import { formatFile, readFormat } from './format.ts';
-import { FormatRaiser } from './format-raiser.ts';
 import { commitInGroups } from './group-commit.ts';
 import {
   guardIntegrity,
@@ -43,7 +42,6 @@ export interface Store extends Integrity {
   readonly db: Database;
   readonly root: KeyValue;
   readonly blockFiles: BlockFiles;
-  readonly format: Pick<FormatRaiser, 'raise'>;
   /**
    * Compacts a namespace, which purges its deleted and overwritten rows from the files. Safe to
    * call at any time.
@@ -185,14 +183,11 @@ export async function openStore(
   const written = commitInGroups(db, writes);
   iterateInPages(db, settled);
   const sweeps = sweeper(db, path, reopening);
-  const root = keyValueOf(db, '', readFailed);
-  const format = new FormatRaiser(root, formatFile(path));
   return {
     ...integrity,
     db,
-    root,
-    format,
-    blockFiles: blockFiles(path, root, reserve, writes),
+    root: keyValueOf(db, '', readFailed),
+    blockFiles: blockFiles(path, reserve, writes),
     sweep: (namespace, prefix = '') => sweeps.run(prefixOf(namespace) + prefix),
     sweepRows: (keys) => sweeps.runFor(keys),
     onRecovered,
@@ -203,7 +198,6 @@ export async function openStore(
     writes,
     freeSpace: () => reserve.maintain(),
     async close() {
-      await format.stop();
       await filter.close();
       await sweeps.idle();
       // This is the last chance for the writes that wait for a retry.

@@ -15,7 +15,6 @@ import { commonName } from '../../src/ca/x509/names.ts';
 import { rootMessage, type X509Key } from '../../src/ca/x509/templates.ts';
 import type { Node } from '../../src/node/node.ts';
 import { caProblemsOf } from '../../src/status/ca-facts.ts';
-import { readFormat } from '../../src/storage/format.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { listBody, logIn } from '../auth/user-client.ts';
 import { World } from '../budget/world.ts';
@@ -117,10 +116,6 @@ it('confines a root to its names, also after a change of the rules', async () =>
   const { stdout, stderr } = await cli(line);
   expect(stdout, stderr).toMatch(/^name constraints +lab$/m);
   expect((await cli(`${line} --no-name-constraints`)).stderr).toContain('the request in: ca');
-  await vi.waitFor(
-    async () => expect(await readFormat(`${world.honest.dir}/format`)).toBe(4),
-    9_000,
-  );
   const renewed = await cli('cert ca fenced --days 4000 --out -');
   expect(new X509Certificate(renewed.stdout).raw.toString('hex')).toContain(
     toHex(constraintsExtension(['lab']).value),
@@ -147,13 +142,13 @@ it('reports and corrects a root in the encoding of 0.5', async () => {
   const issue = 'cert issue --ca mixed --csr @ip.csr --out @ip.crt';
   const subject = () => new X509Certificate(readFileSync(`${dir}/ip.crt`)).subject;
   expect((await cli(issue)).stderr).toContain('have an invalid DNS name');
-  expect([subject(), await readFormat(`${dir}/format`)]).toEqual(['CN=10.0.0.5', 4]);
+  expect(subject()).toBe('CN=10.0.0.5');
 
   expect((await cli('cert ca mixed --days 1000 --out -')).stderr).toContain('do not distribute');
   const [, remedy] = /`bzzz (.*)`/.exec(problems()[0]?.remedy ?? '') ?? [];
   expect((await cli(`${remedy} --out -`)).stderr).toContain('corrected name constraints');
   expect((await cli('cert renew @ip.crt --force')).stderr).toContain('only as an alternative');
-  expect([subject(), await readFormat(`${dir}/format`)]).toEqual(['', 5]);
+  expect(subject()).toBe('');
   expect(await cli(issue)).toMatchObject({
     code: 0,
     stderr: expect.not.stringContaining('--subject'),

@@ -1,6 +1,5 @@
 /** Users' permissions on every route, against three real nodes in this process. */
 import { once } from 'node:events';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { nextList, type SignedList } from '../../src/access/list.ts';
@@ -10,7 +9,6 @@ import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
 import { sshFingerprint, sshKeyBlob } from '../../src/formats/ssh-key.ts';
-import { readFormat } from '../../src/storage/format.ts';
 import { DECISION_TYPE } from '../../src/ucxl/decisions/names.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
 import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';
@@ -289,7 +287,6 @@ it("a synced removal ends the user's streams, host tokens and invitations, and n
 
 describe('a prefix', () => {
   const hosts = () => [world.target, world.honest, world.mallory];
-  const formats = () => Promise.all(hosts().map(({ dir }) => readFormat(join(dir, 'format'))));
   const withPrefixes = () => [
     ...list.list.users,
     user('shop', { may: ['keys:rel'] }),
@@ -307,13 +304,11 @@ describe('a prefix', () => {
     return (await as(name)).call('POST /v1/owned-keys', { name: key, evidence });
   }
 
-  it('raises the data format of every host', async () => {
-    expect(await formats()).not.toContain(5);
+  it('reaches every host', async () => {
     await submit(withPrefixes());
     await until('the list', () =>
       hosts().every(({ node }) => node.accessLists.current?.hash === list.hash),
     );
-    expect(await formats()).toEqual([5, 5, 5]);
   });
 
   it('lets only its users create a key, and the holders audit who did', async () => {

@@ -17,7 +17,7 @@ import type { Node } from '../../src/node/node.ts';
 import type { RosterService } from '../../src/roster/service.ts';
 import { electionHealth } from '../../src/status/health.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
-import { beginRun, formatFile } from '../../src/storage/format.ts';
+import { beginRun } from '../../src/storage/format.ts';
 import { encodeHostKey, readHostKey } from '../../src/storage/host-keys.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
 import { keySource } from '../../src/storage/shares.ts';
@@ -149,7 +149,7 @@ describe('restoring a data directory', () => {
   it('N1: sets the boot counter far above any that peers may have seen', async () => {
     const { paths } = await restore();
     const store = await openStore(paths.db, 'existing');
-    expect(await beginRun(store.root, formatFile(paths.db))).toBe(1_000_008);
+    expect(await beginRun(store.root, paths.db)).toBe(1_000_008);
     await store.close();
   });
 
@@ -158,7 +158,7 @@ describe('restoring a data directory', () => {
     for (const nowMs of [1.8e12, 1.8e12 + 60_000]) {
       const { paths } = await restore(true, nowMs);
       const store = await openStore(paths.db, 'existing');
-      boots.push(await beginRun(store.root, formatFile(paths.db)));
+      boots.push(await beginRun(store.root, paths.db));
       await store.close();
     }
     expect(boots[1]).toBeGreaterThan(boots[0]! + 1_000);

@@ -21,13 +21,12 @@ import type { KeyValue } from '../../src/base/ports.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
 import { RECOVERY_TABLE } from '../../src/mpc/protection/protection.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
-import { encodeFormatRow, formatFile, readFormat } from '../../src/storage/format.ts';
 import { loadPeerId } from '../../src/storage/identity.ts';
 import { keySource } from '../../src/storage/shares.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
 import { admin, firstList } from '../access/support.ts';
 import { quietLogger as log, memoryKeyValue, testClock } from '../support/world.ts';
-import { all, head, identity, items, keyId, stream } from './contents.ts';
+import { head, identity, items, keyId, stream } from './contents.ts';
 import { openLists } from './lists.ts';
 
 const config = { httpListen: ':8750', httpNames: [], httpCertificate: undefined };
@@ -153,11 +152,8 @@ it('leaves the largest tokens out of a full host seal, but not out of a backup',
 it('restores the recovery list in data format 3', async () => {
   const list = encode([{ peerId: head().self, recipient: 'age1', passKey: 'bzzzpass1' }]);
   await host.store.sub(RECOVERY_TABLE).put('list', list);
-  const { store, paths } = await openHost(await sealed());
+  const { store } = await openHost(await sealed());
   expect(await store.sub(RECOVERY_TABLE).get('list')).toEqual(list);
-  expect(await readFormat(formatFile(paths.db))).toBe(3);
-  const row = ['format', encode({ v: 3, boot: 0, features: ['recovery'] })];
-  expect(await all(host.reader.backupItems())).toContainEqual({ table: 'node', row });
 });
 
 it('rejects a host seal with a malformed identity or token', async () => {
@@ -172,20 +168,17 @@ it('says what an old backup lacks', async () => {
   expect(restoreWarnings(state, config).join()).toMatch(/tokens are lost.*TLS key/);
 });
 
-it('saves the access list, in a form that release 0.3 refuses to run', async () => {
+it('saves the access list', async () => {
   const list = firstList([admin('lead')]);
   await host.accessLists.install(list);
   expect((await sealed()).accessList).toEqual(encodeSignedList(list));
-  // Every release restores a backup by copying its rows.
   const copy = memoryKeyValue();
   for await (const item of host.reader.backupItems())
     if ('row' in item) await copy.sub(item.table).put(...item.row);
-  expect(await copy.sub('node').get('format')).toEqual(encodeFormatRow(0, ['access']));
   expect(await openLists(copy)).toMatchObject({ mode: 'suspended', current: { hash: list.hash } });
   for (const state of [await sealed(), await backedUp()]) {
     expect(restoreWarnings(state, config)).toEqual([
       expect.stringContaining('users cannot log in'),
     ]);
-    expect(await readFormat(formatFile((await openHost(state)).paths.db))).toBe(3);
   }
 });

@@ -23,7 +23,6 @@ export const openLists = (root: KeyValue, invitation?: AccessListsDeps['invitati
     ownAddress: () => undefined,
     announce() {},
     announced: () => undefined,
-    beforeStoring: async () => {},
   });
 
 /** A successor whose users are the administrator `lead` and `name`. */

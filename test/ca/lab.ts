@@ -146,7 +146,6 @@ export class Lab {
       sign: (request, signal) =>
         isAlive() ? unlessAborted(signal, this.sign(host, request)) : new Promise(() => {}),
       reviewOrder: (...args) => host.reviewOrder(...args),
-      beforeFirstRow: async () => {},
     };
     host.authorities = await Authorities.open(host.deps);
     host.handlers = handlers;

@@ -101,7 +101,6 @@ describe('a new cluster', () => {
     expect(await rosterOf(a)).toMatchObject({ hardened: true, epoch: 1 });
     await Users.init(cluster);
     b = await cluster.add();
-    expect(readFileSync(join(b.dataDir, 'format'), 'utf8')).toBe('bzzz-data 4\n');
   });
 
   it('tells everyone how to approve the third host, and then has three voters', async () => {

@@ -7,7 +7,7 @@ import { loadTlsIdentity } from '../../src/auth/listener/tls-identity.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { type DataDirPaths, prepareDataDir } from '../../src/storage/datadir.ts';
-import { beginRun, formatFile, raiseFormat, readFormat } from '../../src/storage/format.ts';
+import { beginRun } from '../../src/storage/format.ts';
 import { plainHostKeys } from '../../src/storage/host-keys.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
 import { keySource, openShares } from '../../src/storage/shares.ts';
@@ -45,7 +45,6 @@ async function succeed(args: string[], passphrase?: string) {
   return ran;
 }
 const encryptWith = (name: string) => ['key', 'passphrase', '--file', file(name), '--identity'];
-const format = () => readFormat(formatFile(paths.db));
 
 /** Opens all secrets as the daemon does. The first run also stores a share. */
 async function start(passphrase?: string) {
@@ -55,7 +54,7 @@ async function start(passphrase?: string) {
   const { clusterId } = (await loadGenesis(paths))!;
   const store = await openStore(paths.db, 'existing');
   try {
-    const boot = await beginRun(store.root, formatFile(paths.db));
+    const boot = await beginRun(store.root, paths.db);
     const keystore = await openShares(
       { paths, store },
       { clusterId, self, random, source },
@@ -78,7 +77,7 @@ describe('a host that is created with a passphrase', () => {
     if (when === 'before') await loadTlsIdentity({ dataDir: paths.dir });
     await succeed(INIT, 'old');
     expect(await start('old')).toEqual(await start('old'));
-    expect([await plainHostKeys(paths), await format()]).toEqual([[], 3]);
+    expect(await plainHostKeys(paths)).toEqual([]);
     await expect(start()).rejects.toMatchObject({ code: 'KEYSTORE_LOCKED' });
     await expect(start('new')).rejects.toMatchObject({ code: 'WRONG_PASSPHRASE' });
   });
@@ -114,23 +113,14 @@ describe('key passphrase', () => {
 
   it('encrypts the keys only on request, and can undo that', async () => {
     await succeed(['key', 'passphrase', '--file', file('old')]);
-    expect([findKeys(), await format()]).toEqual([BOTH, 2]);
+    expect(findKeys()).toEqual(BOTH);
     await cp(paths.identityKey, `${paths.identityKey}.123-1.tmp`);
     await mkdir(join(paths.dir, 'replaced-1'));
     const { stderr } = await succeed(['key', 'passphrase', '--identity'], 'old');
     expect(stderr).toContain('replaced-1 may contain unencrypted keys');
-    expect([await start('old'), findKeys(), await format()]).toEqual([original, [], 3]);
+    expect([await start('old'), findKeys()]).toEqual([original, []]);
     await succeed(['key', 'passphrase', '--no-identity'], 'old');
-    expect([await start('old'), findKeys(), await format()]).toEqual([original, BOTH, 2]);
-  });
-
-  it('keeps format 3 for a recovery list', async () => {
-    const store = await openStore(paths.db, 'existing');
-    await raiseFormat(store.root, formatFile(paths.db), 'recovery');
-    await store.close();
-    await succeed(encryptWith('old'));
-    await succeed(['key', 'passphrase', '--none'], 'old');
-    expect([await start(), await format()]).toEqual([original, 3]);
+    expect([await start('old'), findKeys()]).toEqual([original, BOTH]);
   });
 
   it('changes nothing if the passphrase is missing or wrong', async () => {
@@ -140,7 +130,7 @@ describe('key passphrase', () => {
     await succeed(['key', 'passphrase', '--file', file('old')]);
     const before = await readdir(paths.dir);
     expect((await cli(encryptWith('new'), 'new')).stderr).toContain('WRONG_PASSPHRASE');
-    expect([await readdir(paths.dir), findKeys(), await format()]).toEqual([before, BOTH, 2]);
+    expect([await readdir(paths.dir), findKeys()]).toEqual([before, BOTH]);
   });
 
   it.each([
@@ -153,8 +143,8 @@ describe('key passphrase', () => {
       if (from !== undefined) await succeed(encryptWith(from));
       await cp(paths.dir, file('saved'), { recursive: true });
       const NODE_OPTIONS = `--import=${join(projectRoot, 'test/support/kill-at-rename.mjs')}`;
-      // Each host key is renamed twice. Encrypting and decrypting also replace the format file.
-      const renames = from === undefined || to === undefined ? 5 : 4;
+      // Each host key is renamed twice.
+      const renames = 4;
       let step = 1;
       for (; ; step++) {
         await rm(paths.dir, { recursive: true });
@@ -163,12 +153,11 @@ describe('key passphrase', () => {
         const { code, stderr } = await run(bzzzPath, args(), { env });
         if (code === 0) break;
         expect(code, stderr).toBeNull();
-        if ((await plainHostKeys(paths)).length < 2) expect(await format()).toBe(3);
         // Before the last two renames, the shares have the new passphrase, so the old one must not
         // be needed.
         await succeed(args(), step > 2 * (renames - 2) ? to : from);
-        const expected = to === undefined ? [original, BOTH, 2] : [original, [], 3];
-        expect([await start(to), findKeys(), await format()], `step ${step}`).toEqual(expected);
+        const expected = to === undefined ? [original, BOTH] : [original, []];
+        expect([await start(to), findKeys()], `step ${step}`).toEqual(expected);
         expect((await readdir(paths.dir)).filter((name) => name.includes('.new'))).toEqual([]);
       }
       expect(step).toBeGreaterThan(2 * renames);

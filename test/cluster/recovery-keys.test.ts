@@ -1,5 +1,4 @@
 /** The `recovery` commands on real daemons, following docs/how-to/back-up.md. */
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
@@ -20,8 +19,6 @@ let laptop: Machine;
 let [attic, cellar, office] = [] as unknown as readonly [Machine, Machine, Machine];
 let keyId: string;
 
-const format = (node: Machine): string => readFileSync(join(node.dataDir, 'format'), 'utf8');
-
 beforeAll(async () => {
   machines = await Machines.start(HOSTS);
   laptop = machines.get('laptop');
@@ -35,7 +32,6 @@ afterAll(() => machines?.stop());
 
 it('protects existing keys, and saves a snapshot that a recovery key opens', async () => {
   expect(await setUpRecoveryKeys(machines)).not.toContain('warning');
-  for (const node of machines.hosts) expect(format(node)).toContain('bzzz-data 4');
   await attic.post('/v1/keys/release/refresh', {});
   await untilHeldBy(machines.hosts, 'release');
   await machines.follow(guide('snapshot:save'));

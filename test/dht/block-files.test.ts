@@ -1,4 +1,4 @@
-/** The block store with blocks in files: durability, deletion, damage and the data format. */
+/** The block store with blocks in files: durability, deletion and damage. */
 
 import {
   existsSync,
@@ -25,7 +25,6 @@ import {
   type BlockStoreOptions,
 } from '../../src/dht/blocks/store.ts';
 import { blockFiles } from '../../src/storage/block-files.ts';
-import { beginRun, formatFile, raiseFormat, readFormat } from '../../src/storage/format.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { failingDisk } from '../support/failing-disk.ts';
 import { reserveWith } from '../support/small-disk.ts';
@@ -44,7 +43,6 @@ beforeEach(async () => {
   db = join(mkdtempSync(join(tmpdir(), 'bzzz-blocks-')), 'db');
   level = await openStore(db, 'create');
   disk = level.root.sub('blocks');
-  await beginRun(level.root, formatFile(db));
 });
 afterEach(async () => {
   await level.close();
@@ -80,46 +78,18 @@ const paths = (): string[] =>
     ? readdirSync(join(db, 'blocks')).map((name) => join(db, 'blocks', name))
     : [];
 const blocksPerFile = (): number[] => paths().map((path) => statSync(path).size / SIZE);
-const format = (): Promise<number> => readFormat(formatFile(db));
 const fail = (): Promise<never> => Promise.reject(new BzzzError('DISK_FAILED', 'EIO'));
 
 const FIVE = [1, 2, 3, 4, 5];
 const ALL = FIVE.map(() => true);
 
-describe('the data format', () => {
-  it('rises with the first block file, and blocks in the database stay readable', async () => {
-    const store = await opened();
-    await add(store, [1, 2, 3, 4]);
-    expect([await format(), blocksPerFile()]).toEqual([2, []]);
-    await add(store, [3, 4, 5, 6, 7]);
-    expect([await format(), blocksPerFile()]).toEqual([3, [3]]);
-    expect(await readable(await opened(), FIVE)).toEqual(ALL);
-  });
-
-  it('falls again when files are turned off, also after an interruption', async () => {
-    const store = await opened();
-    await add(store, FIVE);
-    await add(store, [5, 6, 7, 8, 9]);
-    const files = { ...level.blockFiles, remove: fail };
-    await expect(opened({ usesFiles: false }, { files })).rejects.toMatchObject(FAILED);
-    expect(await format()).toBe(3);
-    const after = await opened({ usesFiles: false });
-    await add(after, [9, 10, 11, 12, 13]);
-    expect([await format(), existsSync(join(db, 'blocks'))]).toEqual([2, false]);
-    // These are the rows that release 0.3 reads.
-    for (let n = 1; n <= 13; n++) {
-      expect(contentPin((await disk.get(`b/${block(n).cid}`))!)).toBe(block(n).cid);
-      expect([...(await disk.get(`h/${block(n).cid}`))!]).toEqual([0, 4, 0, 0]);
-    }
-  });
-
-  it('keeps other features that are turned on at the same time', async () => {
-    const features = ['identity', 'recovery', 'blocks'] as const;
-    await Promise.all(features.map((name) => raiseFormat(level.root, formatFile(db), name)));
-    await level.blockFiles.retire();
-    await beginRun(level.root, formatFile(db));
-    expect(await format()).toBe(3);
-  });
+it('stores small content in the database, and larger content in a file', async () => {
+  const store = await opened();
+  await add(store, [1, 2, 3, 4]);
+  expect(blocksPerFile()).toEqual([]);
+  await add(store, [3, 4, 5, 6, 7]);
+  expect(blocksPerFile()).toEqual([3]);
+  expect(await readable(await opened(), FIVE)).toEqual(ALL);
 });
 
 describe.each([false, true])('after a failed write (applied: %s)', (isApplied) => {
@@ -165,19 +135,18 @@ describe('a block file', () => {
   it('is not written into the reserve of free disk space', async () => {
     const files = blockFiles(
       db,
-      level.root,
       reserveWith(async () => 64 * 2 ** 20 + 4 * SIZE),
     );
     const adding = add(await opened({}, { files }), FIVE);
     await expect(adding).rejects.toThrow('not enough disk space');
-    expect(await format()).toBe(2);
+    expect(blocksPerFile()).toEqual([]);
   });
 
   it('shares that reserve with blocks in the database, and rarely measures it', async () => {
     const now = vi.spyOn(performance, 'now').mockReturnValue(0);
     onTestFinished(() => now.mockRestore());
     const free = vi.fn(async () => 64 * 2 ** 20 + 2.5 * SIZE);
-    const store = await opened({}, { files: blockFiles(db, level.root, reserveWith(free)) });
+    const store = await opened({}, { files: blockFiles(db, reserveWith(free)) });
     for (const n of [1, 2, 1]) await add(store, [n]);
     const refusal = 'not enough disk space';
     await expect(store.pin(listOf([3]), other, { blocks: [block(3)] })).rejects.toThrow(refusal);

@@ -18,7 +18,7 @@ it("limits the statements of former and fake members to one member's quota", asy
   const { peerId: member } = await testSigner('member');
   const kept = new Map<string, Uint8Array>();
   const common = { self: signer.peerId, disk: memoryKeyValue(kept), log: quietLogger };
-  const store = new BlockStore({}, { ...common, files: blockFiles('unused', common.disk) });
+  const store = new BlockStore({}, { ...common, files: blockFiles('unused') });
   const statements = new StatementStore({
     ...common,
     clusterId: CLUSTER_ID,

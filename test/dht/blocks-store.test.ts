@@ -37,7 +37,7 @@ async function opened(at: KeyValue, maxBytes?: number): Promise<BlockStore> {
   const store = new BlockStore(maxBytes === undefined ? {} : { maxBytes }, {
     self,
     disk: at,
-    files: blockFiles('unused', at),
+    files: blockFiles('unused'),
     log: quietLogger,
   });
   await store.open();

@@ -14,7 +14,6 @@ import { Keyring } from '../../src/mpc/keys/keyring.ts';
 import { openAuthorities } from '../../src/node/ca/authorities.ts';
 import { DiskRollbacks } from '../../src/node/records/disk-rollbacks.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
-import { formatFile, lowerFormat, readFormat } from '../../src/storage/format.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { all } from '../backup/contents.ts';
@@ -43,7 +42,7 @@ const openKeyring = (kv: KeyValue) =>
 const keyring = await openKeyring(store.root.sub('keys'));
 const diskRollbacks = new DiskRollbacks({ ...env, emit() {}, voters: () => [] });
 const network = { direct: { handle() {}, onPeer() {} }, announcer: { onChange() {} } };
-const deps = { ...env, store, files: { paths }, keyring, network, diskRollbacks };
+const deps = { ...env, store, keyring, network, diskRollbacks };
 const authorities = await openAuthorities(deps as never);
 const { keyId } = keyring.get('tls').key;
 
@@ -64,11 +63,6 @@ it('restores the CAs with their lists, and makes them wait', () => {
         state.savedAtMs,
       ]),
   ).toEqual(['tls', 'staff'].map((name) => [name, 1, true, manifest.createdAtMs]));
-});
-
-it('keeps older releases from opening the data', async () => {
-  await lowerFormat(store.root, formatFile(paths.db), 'recovery');
-  expect(await readFormat(formatFile(paths.db))).toBe(3);
 });
 
 it('finds a new CA whose key is still being written', async () => {

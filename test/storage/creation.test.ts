@@ -25,8 +25,9 @@ import {
 } from '../../src/storage/cluster.ts';
 import { createNode, openNodeStore } from '../../src/storage/creation.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
-import { beginRun, formatFile, NEWEST_FORMAT } from '../../src/storage/format.ts';
+import { beginRun } from '../../src/storage/format.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
+import { DATA_FORMAT } from '../../src/storage/migrations/table.ts';
 import { initNode, joinNode } from '../../src/storage/setup.ts';
 import { keySource } from '../../src/storage/shares.ts';
 import { openStore } from '../../src/storage/store.ts';
@@ -54,7 +55,7 @@ async function files(): Promise<NodeFiles> {
 async function run(hasPassphrase = false): Promise<number> {
   const store = await openNodeStore(await files(), hasPassphrase);
   try {
-    return await beginRun(store.root, formatFile(inDir('db')));
+    return await beginRun(store.root, inDir('db'));
   } finally {
     await store.close();
   }
@@ -165,7 +166,7 @@ describe('starting the daemon', () => {
     ['without a store', () => rm(inDir('db'), { recursive: true }), 'STORE_MISSING'],
     [
       'on a newer format',
-      () => writeFile(inDir('format'), `bzzz-data ${NEWEST_FORMAT + 1}\n`),
+      () => writeFile(inDir('format'), `bzzz-data ${DATA_FORMAT + 1}\n`),
       'SCHEMA_TOO_NEW',
     ],
   ])('%s is refused without modifying any file', async (_, damage, code) => {

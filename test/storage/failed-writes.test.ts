@@ -1,14 +1,12 @@
 /** What becomes of a failed write in a real store. */
-import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { readFormat } from '../../src/storage/format.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { BACKLOG_BYTES } from '../../src/storage/write-backlog.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { type Failure, failCommits } from '../support/failing-database.ts';
-import { quietLogger, testClock } from '../support/world.ts';
 
 const [ONE, TWO] = [Uint8Array.of(1), Uint8Array.of(2)];
 let dir: string;
@@ -114,14 +112,4 @@ it('does not apply a write that fails because the rows of a removed log cannot b
   await fails(store.root.put('t/old', TWO));
   isFull = false;
   expect(await rowsAfterRestart()).toEqual({ old: 1 });
-});
-
-it('raises the data format once its file is writable, although the database never failed', async () => {
-  const [file, clock] = [join(dir, 'format'), testClock()];
-  await mkdir(file);
-  await store.format.raise('constraints', { clock, log: quietLogger });
-  await rm(file, { recursive: true });
-  expect(await readFormat(file)).toBe(1);
-  clock.advance(2_000);
-  await expect.poll(() => readFormat(file), { timeout: 5_000 }).toBe(4);
 });

@@ -2,54 +2,24 @@
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import {
-  beginRun,
-  encodeFormatRow,
-  formatFile,
-  lastRun,
-  NEWEST_FORMAT,
-  raiseFormat,
-  readFormat,
-  writeFormat,
-} from '../../src/storage/format.ts';
+import { beginRun, formatFile, migrateDataDir } from '../../src/storage/format.ts';
+import { lastRun } from '../../src/storage/migrations/migrate.ts';
 import { DATA_FORMAT, type Migration } from '../../src/storage/migrations/table.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { memoryKeyValue } from '../support/world.ts';
 
 let root: string;
+let db: string;
 let file: string;
 beforeEach(async () => {
   root = await mkdtemp(join(tmpdir(), 'bzzz-format-'));
-  file = formatFile(join(root, 'db'));
+  db = join(root, 'db');
+  file = formatFile(db);
 });
 afterEach(() => rm(root, { recursive: true, force: true }));
-
-it('fits all features into the 64 bytes that older releases read', () => {
-  const features = ['identity', 'recovery', 'blocks', 'access', 'ca'];
-  expect(encodeFormatRow(Number.MAX_SAFE_INTEGER, features).length).toBeLessThanOrEqual(64);
-});
-
-describe('raising the format for a recorded feature', () => {
-  it('writes nothing', async () => {
-    const store = memoryKeyValue();
-    await raiseFormat(store, file, 'history');
-    const { ino } = await stat(file);
-    vi.spyOn(store, 'put').mockRejectedValue(new Error('the disk is full'));
-    await raiseFormat(store, file, 'history');
-    expect((await stat(file)).ino).toBe(ino);
-  });
-
-  it('repairs the file after an interrupted attempt to lower the format', async () => {
-    const store = memoryKeyValue();
-    await raiseFormat(store, file, 'recovery');
-    await writeFormat(file, []);
-    await raiseFormat(store, file, 'recovery');
-    expect(await readFormat(file)).toBe(3);
-  });
-});
 
 /** A migration that marks every key with the number of times that it has run. */
 const marking: Migration = {
@@ -64,6 +34,11 @@ const marking: Migration = {
 };
 const times = async (store: KeyValue) => (await store.sub('marks').get('times'))?.[0] ?? 0;
 
+async function start(store: KeyValue, migrations: readonly Migration[]): Promise<number> {
+  await migrateDataDir(store, db, { migrations });
+  return beginRun(store, db);
+}
+
 /** Simulates the start of release 0.1.0, which only increments the run counter. */
 const runOld = async (store: KeyValue) =>
   store.put('node!boot', encode((await lastRun(store)) + 1));
@@ -71,13 +46,13 @@ const runOld = async (store: KeyValue) =>
 describe('the run counter', () => {
   it('gives each run a new number across database restarts', async () => {
     for (const run of [1, 2, 3]) {
-      const store = await openStore(join(root, 'db'), 'create');
-      expect(await beginRun(store.root, file)).toBe(run);
+      const store = await openStore(db, 'create');
+      expect(await beginRun(store.root, db)).toBe(run);
       await store.close();
     }
   });
 
-  it('is fsynced in the same batch as the migration', async () => {
+  it('is fsynced, like the single batch of the migration', async () => {
     const store = memoryKeyValue();
     const batches: { keys: string[]; options: unknown }[] = [];
     const spy: KeyValue = {
@@ -88,15 +63,19 @@ describe('the run counter', () => {
         await store.batch(ops);
       },
     };
-    await beginRun(spy, file, [marking]);
+    await start(spy, [marking]);
     const keys = ['marks!times', 'node!boot', 'node!format'];
-    expect(batches).toEqual([{ keys, options: { sync: true } }]);
+    const options = { sync: true };
+    expect(batches).toEqual([
+      { keys, options },
+      { keys: keys.slice(1), options },
+    ]);
   });
 
   it('is not reset if it is corrupt', async () => {
     const store = memoryKeyValue();
     await store.put('node!boot', Uint8Array.of(0x61, 0x61));
-    await expect(beginRun(store, file)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    await expect(beginRun(store, db)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   });
 });
 
@@ -105,12 +84,12 @@ describe('a migration', () => {
     const store = memoryKeyValue();
     await runOld(store);
     await store.put('keys!a', Uint8Array.of(0));
-    for (const run of [2, 3, 4]) expect(await beginRun(store, file, [marking])).toBe(run);
+    for (const run of [2, 3, 4]) expect(await start(store, [marking])).toBe(run);
     expect(await times(store)).toBe(1);
     expect(await readFile(file, 'utf8')).toBe(`bzzz-data ${DATA_FORMAT}\n`);
     await runOld(store);
     await store.put('keys!b', Uint8Array.of(0));
-    expect(await beginRun(store, file, [marking])).toBe(6);
+    expect(await start(store, [marking])).toBe(6);
     expect(await times(store)).toBe(2);
     expect(await store.get('marks!b')).toEqual(Uint8Array.of(1));
   });
@@ -118,9 +97,10 @@ describe('a migration', () => {
   it('that fails changes nothing, and is retried at the next start', async () => {
     const store = memoryKeyValue();
     const broken: Migration = { to: DATA_FORMAT, steps: [() => Promise.reject(new Error('disk'))] };
-    await expect(beginRun(store, file, [marking, broken])).rejects.toThrow('disk');
+    await expect(start(store, [marking, broken])).rejects.toThrow('disk');
     expect([await times(store), await lastRun(store)]).toEqual([0, 0]);
-    await beginRun(store, file, [marking]);
+    await expect(stat(file)).rejects.toMatchObject({ code: 'ENOENT' });
+    await start(store, [marking]);
     expect(await times(store)).toBe(1);
   });
 });
@@ -131,24 +111,24 @@ it('to the newest format is documented in docs/reference/data-directory.md', asy
     'utf8',
   );
   const formats = [...page.matchAll(/^\| (\d+) \|/gm)].map(([, format]) => Number(format));
-  expect(formats.at(-1)).toBe(NEWEST_FORMAT);
+  expect(formats.at(-1)).toBe(DATA_FORMAT);
 });
 
 describe('a newer format', () => {
   it('in the store is refused, regardless of the format file', async () => {
     const store = memoryKeyValue();
-    await store.put('node!format', encode({ v: NEWEST_FORMAT + 1, boot: 0, more: true }));
-    await expect(beginRun(store, file)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
+    await store.put('node!format', encode({ v: DATA_FORMAT + 1, boot: 0, more: true }));
+    await expect(beginRun(store, db)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
     expect(await lastRun(store)).toBe(0);
   });
 
   it.each([
-    [`bzzz-data ${NEWEST_FORMAT + 1}\n`, 'SCHEMA_TOO_NEW'],
-    [`bzzz-data ${NEWEST_FORMAT + 1} compressed\n`, 'SCHEMA_TOO_NEW'],
+    [`bzzz-data ${DATA_FORMAT + 1}\n`, 'SCHEMA_TOO_NEW'],
+    [`bzzz-data ${DATA_FORMAT + 1} compressed\n`, 'SCHEMA_TOO_NEW'],
     ['', 'DISK_FAILED'],
     ['bzzz-data two\n', 'DISK_FAILED'],
   ])('in the format file (%j) is refused before the store is opened', async (text, code) => {
     await writeFile(file, text);
-    await expect(openStore(join(root, 'db'), 'create')).rejects.toMatchObject({ code });
+    await expect(openStore(db, 'create')).rejects.toMatchObject({ code });
   });
 });

@@ -8,7 +8,7 @@ import type { ClusterId, KeyId, PeerId, SessionId } from '../../src/base/brands.
 import { keyFile } from '../../src/mpc/keys/keyfile.ts';
 import type { Keystore } from '../../src/mpc/keys/keystore.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
-import { beginRun, formatFile } from '../../src/storage/format.ts';
+import { beginRun } from '../../src/storage/format.ts';
 import { openShares } from '../../src/storage/shares.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
@@ -186,7 +186,7 @@ describe('a wiped share', () => {
     await store.root.sub('shares').del(activeRow, { sync: true });
     await restart();
     expect(await left()).toBeGreaterThan(10);
-    await beginRun(store.root, formatFile(join(root, 'data/db')));
+    await beginRun(store.root, join(root, 'data/db'));
     await restart();
     await keystore.erasure.swept();
     expect(await left()).toBe(0);

@@ -12,20 +12,17 @@ import {
   unprotectedAmong,
 } from '../../mpc/protection/protection.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
-import { raiseFormat } from '../../storage/format.ts';
 import { unlessCorrupt } from './unless-corrupt.ts';
 
 const SET_LIST = 'start the daemon, then run `bzzz recovery set FILE` with your own list';
 
 /**
- * @param file the format file of the salvaged directory.
- * @param mayHaveHadList whether the data format suggests that the host had a list.
+ * @param mayHaveHadList whether the host has left a marker of a list.
  * @param keys the keys that this host holds.
  * @returns warnings. There is always one, because a recent change can be lost without a trace.
  */
 export async function checkRecoveryList(
   root: KeyValue,
-  file: string,
   mayHaveHadList: boolean,
   keys: readonly KeyInfo[],
 ): Promise<string[]> {
@@ -40,7 +37,6 @@ export async function checkRecoveryList(
   }
   if (rows.length === 0 && !mayHaveHadList)
     return [`no recovery list was found; if this host had one, ${SET_LIST}`];
-  await raiseFormat(root, file, 'recovery');
   await markListLost(table);
   return [
     `the recovery list is lost, so this host's keys are disabled; ${SET_LIST}, or \`bzzz recovery clear\` to continue without one`,

@@ -8,7 +8,6 @@ import { createReplica } from '../../access/replication/replica.ts';
 import { ACCESS_TABLE, loadReplica, rowsOf } from '../../access/replication/store.ts';
 import { decodeToken, SUSPENDED_TOKENS } from '../../auth/token-store.ts';
 import type { ClusterId, KeyId } from '../../base/brands.ts';
-import { encode } from '../../base/codec.ts';
 import { counted } from '../../base/counted.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import { loadHardState } from '../../election/store.ts';
@@ -19,7 +18,8 @@ import { RESTORATION_TABLE } from '../../mpc/restoration/rows.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 import { loadRoster } from '../../roster/store.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
-import { beginRun, formatFile, possibleFeatures } from '../../storage/format.ts';
+import { isListMarked } from '../../storage/list-markers.ts';
+import { formatRows, lastRun } from '../../storage/migrations/migrate.ts';
 import { BALLOT_PREFIX, decodeBallot } from '../../ucxl/versions/conditional/ballot-store.ts';
 import { bootAfterRestore, markRestored, mustAbstain } from '../abstention.ts';
 import { suspendedRows } from '../access-lists.ts';
@@ -170,23 +170,17 @@ async function markSharesWithoutState(root: KeyValue): Promise<number> {
 /** @returns the number of shares, and what the owner has to do next. */
 export async function markSalvaged(
   root: KeyValue,
-  damaged: DataDirPaths,
   staged: DataDirPaths,
   host: SalvagedHost,
   nowMs: number,
 ): Promise<{ readonly shares: number; readonly warnings: readonly string[] }> {
-  const file = formatFile(staged.db);
-  const features = await unlessCorrupt(() => possibleFeatures(root, formatFile(damaged.db)));
-  const boot = await unlessCorrupt(() => beginRun(root, file));
-  if (features === undefined || boot === undefined)
-    throw beyondRepair('the record of the data format');
   const warnings = [
     ...(await trimRoster(root.sub('roster'), host)),
     ...(await suspendTokens(root)),
     ...(await suspendAccess(
       root.sub(ACCESS_TABLE),
       host.genesis.clusterId,
-      features.includes('access'),
+      await isListMarked(staged.db, 'access'),
     )),
   ];
   for (const table of DISCARDED) await clear(root.sub(table));
@@ -196,8 +190,10 @@ export async function markSalvaged(
   await clear(root.sub('access-changes'));
   await dropUnreadableVotes(root);
   const keys = await markKeys(root, host, nowMs);
-  warnings.push(...(await checkRecoveryList(root, file, features.includes('recovery'), keys)));
-  await root.sub('node').put('boot', encode(bootAfterRestore(boot, nowMs)));
+  warnings.push(
+    ...(await checkRecoveryList(root, await isListMarked(staged.db, 'recovery'), keys)),
+  );
+  await root.batch(formatRows(bootAfterRestore(await lastRun(root), nowMs)));
   await markRestored(root.sub('node'), nowMs);
   return { shares: await markSharesWithoutState(root), warnings };
 }

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { type DataDirPaths, exists } from '../../storage/datadir.ts';
+import { migrateSalvaged } from '../../storage/format.ts';
 import { requireUnlocked } from '../../storage/integrity.ts';
 import { salvageRows } from '../../storage/leveldb/salvage-rows.ts';
 import { ignoreMissing, syncDir } from '../../system/atomic-write.ts';
@@ -42,9 +43,10 @@ export async function salvageDataDir(paths: DataDirPaths, nowMs: number): Promis
   const options = { id: `salvage ${nowMs}`, force: true };
   const replaced = await installDataDir(paths, options, async (staged, { root }) => {
     await salvageRows(paths.db, root);
+    await migrateSalvaged(root, staged.db, paths.db);
     await linkBlocks(join(paths.db, 'blocks'), join(staged.db, 'blocks'));
     const host = await salvageHostFiles(paths, staged, root);
-    const { shares, warnings } = await markSalvaged(root, paths, staged, host, nowMs);
+    const { shares, warnings } = await markSalvaged(root, staged, host, nowMs);
     result.resolve({
       peerId: host.self,
       cluster: host.genesis.name,

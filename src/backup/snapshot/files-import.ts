@@ -98,7 +98,7 @@ async function* importBlocks(
   entries: AsyncIterable<FileEntry>,
   { files, log }: ImportDeps,
 ): AsyncGenerator<readonly FileItem[]> {
-  const blocks = new BlockDisk(true, { disk, files, log, onLost: () => {} });
+  const blocks = new BlockDisk({ disk, files, log, onLost: () => {} });
   await blocks.open(() => true);
   const batch: Block[] = [];
   let size = 0;

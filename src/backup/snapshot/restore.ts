@@ -17,7 +17,6 @@ import { planRestore } from '../../roster/rollback.ts';
 import { saveRoster } from '../../roster/store.ts';
 import { blockFiles } from '../../storage/block-files.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
-import { formatFile, raiseFormat } from '../../storage/format.ts';
 import { markRestored } from '../abstention.ts';
 import { suspendedRows } from '../access-lists.ts';
 import { markAuthoritiesRestored } from '../authorities.ts';
@@ -81,9 +80,8 @@ export async function restoreSnapshot(
   let unopened: ReadonlyMap<string, string> = new Map();
   let skipped: readonly string[] = [];
   const fill: SavedHost['fill'] = async (root, source, staged) => {
-    await raiseFormat(root, formatFile(staged.db), 'recovery');
     await restoreRoster(root, restore);
-    const files = blockFiles(staged.db, root);
+    const files = blockFiles(staged.db);
     const target = { ...options, view: snapshot.chain.view, self, files };
     const keys = [...snapshot.keys.values()];
     const entries = keys.map((key) => initialEntry(key, self, hosts === undefined, { clusterId }));

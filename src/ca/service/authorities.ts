@@ -136,7 +136,6 @@ export class Authorities implements AuthorityPort {
   }
 
   async #add(key: ManagedKey): Promise<void> {
-    await this.#deps.beforeFirstRow();
     await this.#deps.kv.put(ROWS.known(key.keyId), encode(true));
     const isMemoryFull = (): boolean =>
       memoryOf(this.#createdBy(key.creator)) > CA_LIMITS.creatorMemoryBytes ||

@@ -44,6 +44,4 @@ export interface CaDeps extends Env, CaStateDeps {
    * @throws REFUSED_BY_POLICY.
    */
   readonly reviewOrder: (request: AuthorityRequest, jws: Uint8Array) => Promise<string>;
-  /** Raises the data format. */
-  readonly beforeFirstRow: () => Promise<void>;
 }

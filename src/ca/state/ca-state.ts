@@ -18,8 +18,6 @@ import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.t
 
 export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log' | 'isMemoryFull'> {
   readonly formatOf: (key: ManagedKey) => CaFormat;
-  /** Raises the data format, if this chain needs it. A restore leaves that to the first start. */
-  readonly beforeChain?: (key: ManagedKey, chain: Chain) => Promise<void>;
 }
 
 /** The latest expiry wins. The bytes break a tie, so that all hosts choose the same chain. */
@@ -84,7 +82,6 @@ export class CaState {
     } catch (error) {
       deps.log.warn({ keyId, error: errorText(error) }, 'ignored a corrupt CA row');
     }
-    if (state.#chain) await deps.beforeChain?.(key, state.#chain);
     return state;
   }
 
@@ -146,7 +143,6 @@ export class CaState {
       if (chain === undefined)
         throw new BzzzError('BAD_REQUEST', `SSH CA ${this.#key.name} has no CA certificate`);
       if (this.#chain !== undefined && !isBetter(chain, this.#chain)) return;
-      await this.#deps.beforeChain?.(this.#key, chain);
       if (this.#chain !== undefined && this.#firstChain === undefined) {
         await kv.put(ROWS.firstChain(this.#key.keyId), chainRow.encode(this.#chain), {
           sync: true,

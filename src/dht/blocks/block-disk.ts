@@ -44,8 +44,6 @@ export interface BlockFiles {
   /** Fills `into`. @returns false if the file is too short, and undefined if it is missing. */
   read(id: number, at: number, into: Uint8Array): Promise<boolean | undefined>;
   remove(id: number): Promise<void>;
-  /** Deletes the empty folder, so that older releases can open the data directory again. */
-  retire(): Promise<void>;
 }
 
 export interface BlockDiskDeps {
@@ -80,7 +78,6 @@ const LONG_ROW = 18;
 
 /** Call `open` first. */
 export class BlockDisk {
-  readonly #usesFiles: boolean;
   readonly #deps: BlockDiskDeps;
   readonly #index = new Map<string, Location>();
   /** The files that have blocks in the index. */
@@ -98,9 +95,7 @@ export class BlockDisk {
   #lastFile = 0;
   #usedBytes = 0;
 
-  /** @param usesFiles if false, `open` moves all blocks into the database, and they stay there. */
-  constructor(usesFiles: boolean, deps: BlockDiskDeps) {
-    this.#usesFiles = usesFiles;
+  constructor(deps: BlockDiskDeps) {
     this.#deps = deps;
   }
 
@@ -138,9 +133,8 @@ export class BlockDisk {
     for (const id of corrupt > 0 ? [] : present) {
       const file = named.get(id);
       if (file === undefined) await files.remove(id);
-      else await (this.#usesFiles ? this.#compact(file) : this.#rewrite(file));
+      else await this.#compact(file);
     }
-    if (!this.#usesFiles && corrupt === 0) await files.retire();
   }
 
   /** The size of a block, or undefined unless it is durably stored. */
@@ -167,7 +161,7 @@ export class BlockDisk {
       else if (!this.#index.has(block.cid)) fresh.set(block.cid, block);
     }
     if (fresh.size + rows.length > 0) {
-      const isFile = target === 'file' && this.#usesFiles && fresh.size > 0;
+      const isFile = target === 'file' && fresh.size > 0;
       const write = this.#writeNew([...fresh.values()], isFile, rows);
       for (const cid of fresh.keys()) this.#writing.set(cid, write);
       writes.add(write);
@@ -365,7 +359,7 @@ export class BlockDisk {
     });
   }
 
-  /** Moves the blocks of a file to a new file or to the database, and deletes the file. */
+  /** Moves the blocks of a file to a new file, and deletes the old one. */
   async #rewrite(old: BlockFile): Promise<void> {
     const { disk, files } = this.#deps;
     this.#markDirty(old);
@@ -376,17 +370,17 @@ export class BlockDisk {
       if (bytes !== undefined) blocks.push({ cid, bytes });
     }
     if (blocks.length > 0) {
-      const file = this.#usesFiles ? await this.#createFile(blocks) : undefined;
+      const file = await this.#createFile(blocks);
       // Blocks can be deleted at any await, and must not come back.
       const isLive = ({ cid }: Block): boolean => old.cids.has(cid);
       const placed = place(blocks, file).filter(isLive);
       // If this fails, the rows may name either file, so both stay.
       await disk.batch(placed.flatMap(rowsOf), { sync: true }).catch((thrown: unknown) => {
-        if (file !== undefined) this.#markDirty(old, file.id);
+        this.#markDirty(old, file.id);
         throw thrown;
       });
       for (const { cid, location } of placed.filter(isLive)) this.#add(cid, location);
-      if (file !== undefined && file.cids.size < blocks.length) await this.#rewrite(file);
+      if (file.cids.size < blocks.length) await this.#rewrite(file);
     }
     if (old.isMissing) return;
     for (const id of [old.id, ...(this.#dirty.get(old) ?? [])]) await files.remove(id);

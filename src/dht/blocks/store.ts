@@ -39,8 +39,6 @@ export interface BlockStoreOptions {
    * LIMITS.blockPins
    */
   readonly maxPins?: number;
-  /** Whether to store the blocks of large contents in files. @default true */
-  readonly usesFiles?: boolean;
 }
 
 export interface BlockStoreDeps {
@@ -121,7 +119,7 @@ export class BlockStore {
       for (const pin of this.#pins.values())
         if (pin.chunks.some((cid) => cids.has(cid))) this.#unfinished.add(pin);
     };
-    this.#blocks = new BlockDisk(options.usesFiles ?? true, { ...deps, onLost });
+    this.#blocks = new BlockDisk({ ...deps, onLost });
   }
 
   get #maxBytes(): number {

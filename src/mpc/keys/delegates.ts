@@ -4,7 +4,6 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { isEcdsaSuite } from '../../threshold/suite-names.ts';
 import { reshareCommand } from '../request-errors.ts';
 import type { KeyInfo, Party } from '../types.ts';
 
@@ -14,10 +13,6 @@ interface Holders extends Pick<KeyInfo, 'name' | 'threshold'> {
 
 export const isDelegate = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): boolean =>
   parties.some(({ peerId, role }) => peerId === peer && role === 'delegate');
-
-/** The holders of such a key need data format 5. */
-export const hasEcdsaDelegate = ({ suite, parties }: Pick<KeyInfo, 'suite' | 'parties'>): boolean =>
-  isEcdsaSuite(suite) && parties.some(({ role }) => role === 'delegate');
 
 /** Whether too few holders are persistent to agree on any change of the key. */
 export const isEphemeral = ({ threshold, parties }: Holders): boolean =>

@@ -15,6 +15,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { corruptData } from '../corrupt-data.ts';
+import { readRow } from './rows.ts';
 import { DATA_FORMAT, MIGRATIONS, type Migration } from './table.ts';
 import { Transaction } from './transaction.ts';
 
@@ -40,7 +41,8 @@ export interface MigrateOptions {
 export async function migrate(root: KeyValue, options: MigrateOptions = {}): Promise<void> {
   const { beforeCommit, migrations = MIGRATIONS } = options;
   const boot = await lastRun(root);
-  const from = requireKnownFormat(options.from ?? (await storedFormat(root, boot)), 'the data');
+  const stored = await storedFormat(root, boot);
+  const from = requireKnownFormat(options.from ?? stored, 'the data');
   if (from === DATA_FORMAT) return;
   const transaction = new Transaction(root);
   const view = transaction.view();
@@ -71,6 +73,12 @@ export const formatRows = (boot: number): readonly KeyValueOp[] => [
   { type: 'put', key: BOOT_KEY, value: encode(boot) },
   { type: 'put', key: FORMAT_KEY, value: encode({ v: DATA_FORMAT, boot }) },
 ];
+
+/** Lets a salvage continue without the record of the format or the run counter. */
+export async function dropCorruptFormatRows(root: KeyValue): Promise<void> {
+  if (readRow(formatSchema, await root.get(FORMAT_KEY)) === undefined) await root.del(FORMAT_KEY);
+  if (readRow(field.uint, await root.get(BOOT_KEY)) === undefined) await root.del(BOOT_KEY);
+}
 
 async function read<T>(root: KeyValue, key: string, schema: z.ZodType<T>): Promise<T | undefined> {
   const bytes = await root.get(key);

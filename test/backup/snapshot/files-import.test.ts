@@ -24,7 +24,7 @@ it('writes blocks to files of 4 MiB, and a small rest to the database', async ()
   await importFiles(root, Readable.from(entries), deps);
   await importFiles(root, Readable.from(entries), deps);
   expect(await files.list()).toHaveLength(2);
-  const blocks = new BlockDisk(true, { disk: root.sub('blocks'), files, log, onLost() {} });
+  const blocks = new BlockDisk({ disk: root.sub('blocks'), files, log, onLost() {} });
   await blocks.open(() => true);
   for (const { bytes } of entries)
     expect((await blocks.read(contentPin(bytes)))?.[0]).toBe(bytes[0]);

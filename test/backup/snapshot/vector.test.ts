@@ -220,7 +220,7 @@ describe('the blocks of a restore', () => {
     const store = await openStore(at('unchanged/db'), 'existing');
     onTestFinished(() => store.close());
     const deps = { disk: store.root.sub('blocks'), files: store.blockFiles, log, onLost() {} };
-    const disk = new BlockDisk(true, deps);
+    const disk = new BlockDisk(deps);
     await disk.open(() => true);
     for (const bytes of blocks) expect((await disk.read(contentPin(bytes)))?.[0]).toBe(bytes[0]);
   });

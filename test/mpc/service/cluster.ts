@@ -180,8 +180,6 @@ export class TestCluster {
   /** Hosts that outlier detection reports as slow, and those that it wants probed. */
   readonly slow = new Set<PeerId>();
   readonly probes = new Set<PeerId>();
-  /** Hosts that have raised their data format for an ECDSA key with a delegate. */
-  readonly raisedFormat = new Set<PeerId>();
   /** Called when a node learns a member's addresses from a token. */
   sighted: (by: PeerId, peer: PeerId, addresses: readonly string[]) => void = () => {};
 
@@ -323,7 +321,6 @@ export class TestCluster {
         self: peerId,
         clusterId,
         roster: () => this.roster(),
-        beforeEcdsaDelegate: async () => void this.raisedFormat.add(peerId),
         log: logger,
       }),
       sessions: await SessionStore.open({

@@ -1,6 +1,6 @@
 /** Tests what hosts accept from a compacted key certificate. long-history.test.ts tests its size. */
 import { deflateRawSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { fromHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
@@ -63,7 +63,7 @@ beforeAll(async () => {
 afterAll(() => fixture.cluster.stop());
 
 /** The keyring of a holder that has been offline since the key was created, a year ago. */
-async function returning(kv = memoryKeyValue(), beforeCompacted = async () => {}) {
+async function returning(kv = memoryKeyValue()) {
   const wallMs = () => Date.now() + 365 * 86_400_000;
   const ring = await Keyring.open({
     ...c.deps,
@@ -71,7 +71,6 @@ async function returning(kv = memoryKeyValue(), beforeCompacted = async () => {}
     self: c.peerId,
     clusterId,
     wallMs,
-    beforeCompacted,
   });
   await ring.add(initial.certificate);
   return ring;
@@ -171,19 +170,11 @@ it('is refused if it expands beyond its limits', () => {
   expect(decoding(encode({ v: 3, links, changes: [] }))).toThrow(/links are too large/);
 });
 
-it('is sent to a peer, which raises its data format before it stores it', async () => {
+it('is sent to a peer', async () => {
   const response = await e.deps.direct.request(
     d.peerId,
     TOPICS.certificates,
     wire.certsRequest([]),
   );
   expect(wire.readCertsResponse(response).certificates).toHaveLength(1);
-
-  const [kv, raiseFormat] = [memoryKeyValue(), vi.fn(async () => {})];
-  const ring = await returning(kv, raiseFormat);
-  expect(raiseFormat).not.toHaveBeenCalled();
-  await ring.add(entryAt(a).certificate);
-  expect(raiseFormat).toHaveBeenCalledTimes(1);
-  await returning(kv, raiseFormat);
-  expect(raiseFormat).toHaveBeenCalledTimes(2);
 });

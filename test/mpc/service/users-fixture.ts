@@ -36,7 +36,6 @@ export async function withAccessLists(
     ownAddress: () => undefined,
     announce: () => {},
     announced: () => undefined,
-    beforeStoring: async () => {},
   });
   onTestFinished(() => lists.stop());
   const verifier = new StatementVerifier(clusterId, () =>

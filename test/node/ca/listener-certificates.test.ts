@@ -44,7 +44,6 @@ async function fixture() {
     peers: () => [],
     direct: { handle: () => {}, request: () => expect.fail('there are no peers') },
     reviewOrder: () => expect.fail('there are no orders'),
-    beforeFirstRow: async () => {},
     async sign({ key: keyId, message, claim }) {
       host.attempts++;
       const { key, sign } = cas.get(keyId)!;

@@ -95,7 +95,6 @@ export class World {
       ownAddress: () => undefined,
       announce: (digest) => this.announce(host, digest),
       announced: (peer) => this.members.find(({ id }) => id === peer)?.digest,
-      beforeStoring: async () => {},
     });
     host.lists.onChange(() => {
       const { mode, current } = host.lists ?? {};

@@ -142,10 +142,6 @@ describe('an ECDSA key with a delegate', { timeout: 120_000 }, () => {
     }
   });
 
-  it('prevents a downgrade of its holders only', () => {
-    expect(lab.cluster.raisedFormat).toEqual(new Set([a.peerId, b.peerId, delegate.peerId]));
-  });
-
   it('changes its rules', async () => {
     const request = { key: KEY, limits: { perMinute: 500 } };
     await Promise.all([a, b].map(({ party }) => party.changeRules(request, forever())));
