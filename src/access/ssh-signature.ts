@@ -118,7 +118,7 @@ export function claimedSigner(signature: Uint8Array): string | undefined {
 
 /**
  * Restores the leading zeros of an RSA signature, as OpenSSH does before it verifies one. gpg-agent
- * omits them. Clients of 0.4 need them, so only this form may be stored or sent.
+ * omits them.
  */
 export function paddedSignature(signature: Uint8Array): Uint8Array {
   const fields = decodeSshSignature(signature);

@@ -132,7 +132,6 @@ const NOT_AUDITED: Readonly<Record<string, string>> = {
   'election.equivocation': 'counted as a violation',
   'election.refused': 'also caused by late messages',
   'job.*': 'maintenance, whose sessions are already recorded',
-  'key.contested': 'the earlier name of `key.conflict`',
   'key.invalid-partial': 'counted as a violation',
   'key.learned': 'only reports a certificate for an action of other hosts',
   'peer.*': 'network status',

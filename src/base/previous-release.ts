@@ -25,3 +25,9 @@ export const mayRemoveAlone = (view: { readonly hardenedAt?: number | undefined 
 
 /** Features that every peer has. A host of 0.7 uses them only with peers that announce the tag. */
 export const BASELINE_TAGS = ['handover/1', 'paths/1', 'transfer/1'] as const;
+
+/** The command of 0.7 reports a purge as incomplete unless the response has this empty list. */
+export const PURGE_FIELDS = { old: [] } as const;
+
+/** A client of 0.7 accepts a host's word on a key's origin only if `whoami` has this field. */
+export const HARDENED_WHOAMI_FIELDS = { checksOrigin: true } as const;

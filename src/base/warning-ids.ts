@@ -23,10 +23,8 @@ interface Traits {
    * if the warning has an event of its own, or is part of normal operation.
    */
   readonly notify?: 'each' | 'one';
-  /** Replaces the colon before the remedy in a sentence. Released sentences must keep theirs. */
+  /** Replaces the colon before the remedy in a sentence. */
   readonly joiner?: '; ';
-  /** Its string in the API's `warnings` was released without a remedy, and programs may compare it. */
-  readonly releasedBare?: true;
 }
 
 const TABLE = {
@@ -40,7 +38,7 @@ const TABLE = {
   'disk-full': { severity: 'error' },
   passphrase: { severity: 'error' },
   permissions: { severity: 'error' },
-  'no-address-to-listen': { severity: 'error', releasedBare: true },
+  'no-address-to-listen': { severity: 'error' },
   'port-taken': { severity: 'error' },
   'start-failed': { severity: 'error' },
   'daemon-killed': { severity: 'error' },
@@ -49,7 +47,7 @@ const TABLE = {
   'daemon-old': { severity: 'warning' },
   'no-cluster': { severity: 'warning' },
   'open-files': { severity: 'error', notify: 'each' },
-  disk: { severity: 'error', notify: 'each', releasedBare: true },
+  disk: { severity: 'error', notify: 'each' },
   'election-stopped': { severity: 'error', notify: 'each', joiner: '; ' },
 
   // Identity and membership
@@ -69,9 +67,9 @@ const TABLE = {
   'mdns-port': { severity: 'error' },
   'no-multicast': { severity: 'error' },
   'small-packets': { severity: 'error' },
-  'cut-off': { severity: 'error', releasedBare: true },
+  'cut-off': { severity: 'error' },
   'no-majority': { severity: 'error' },
-  'not-admitted': { severity: 'error', releasedBare: true },
+  'not-admitted': { severity: 'error' },
   'cluster-mismatch': { severity: 'error', joiner: '; ' },
   'awaiting-approval': { severity: 'error' },
   'closed-port': { severity: 'warning' },
@@ -82,8 +80,8 @@ const TABLE = {
   // Signing, users and the cluster
   'recovery-list-lost': { severity: 'error', joiner: '; ' },
   'key-cannot-sign': { severity: 'error', clusterWide: true },
-  'policy-program': { severity: 'error', notify: 'each', joiner: '; ', releasedBare: true },
-  'self-accused': { severity: 'error', notify: 'each', releasedBare: true },
+  'policy-program': { severity: 'error', notify: 'each', joiner: '; ' },
+  'self-accused': { severity: 'error', notify: 'each' },
   'key-overdue': { severity: 'error', notify: 'each', joiner: '; ' },
   'steps-remain': { severity: 'warning', clusterWide: true },
   'key-share': { severity: 'warning', clusterWide: true },
@@ -95,8 +93,8 @@ const TABLE = {
   'access-suspended': { severity: 'warning' },
   'file-missing': { severity: 'warning', ignorable: true, notify: 'each' },
   'address-missing': { severity: 'warning', notify: 'each' },
-  'slow-disk': { severity: 'warning', notify: 'each', releasedBare: true },
-  'clock-elsewhere': { severity: 'warning', clusterWide: true, releasedBare: true },
+  'slow-disk': { severity: 'warning', notify: 'each' },
+  'clock-elsewhere': { severity: 'warning', clusterWide: true },
   'equal-names': { severity: 'warning', clusterWide: true },
   versions: { severity: 'warning' },
   voters: { severity: 'warning', clusterWide: true, ignorable: true, joiner: '; ' },
@@ -161,7 +159,7 @@ const TABLE = {
   'key-duplicate': { severity: 'warning', notify: 'each', joiner: '; ' },
 
   // Storage and the audit log
-  'record-store-full': { severity: 'warning', ignorable: true, notify: 'each', releasedBare: true },
+  'record-store-full': { severity: 'warning', ignorable: true, notify: 'each' },
   'storage-full': { severity: 'warning', notify: 'each' },
   'quota-full': { severity: 'warning', notify: 'each' },
   'files-lost': { severity: 'warning', clusterWide: true, ignorable: true },
@@ -200,9 +198,9 @@ const TABLE = {
   'files-unchecked': { severity: 'note' },
   'fixed-timing': { severity: 'note' },
   learner: { severity: 'note' },
-  'not-ready': { severity: 'note', releasedBare: true },
+  'not-ready': { severity: 'note' },
   'approval-pending': { severity: 'note' },
-  'no-leader': { severity: 'note', clusterWide: true, notify: 'each', releasedBare: true },
+  'no-leader': { severity: 'note', clusterWide: true, notify: 'each' },
   'peer-violations': { severity: 'note', notify: 'each', joiner: '; ' },
   'disk-elsewhere': { severity: 'note', clusterWide: true, joiner: '; ' },
   'slow-host': { severity: 'note', joiner: '; ' },

@@ -46,11 +46,7 @@ export function sentenceOf({
   remedy,
   command,
 }: Fix & { readonly id: string; readonly text: string }): string {
-  // A step is an instruction itself, and the command line of release 0.5 expects exactly this form.
+  // A step is an instruction itself.
   if (id === 'steps-remain' && command === undefined) return text;
   return `${text}${traitsOf(id)?.joiner ?? ': '}${remedy}`;
 }
-
-/** Renders a warning for the field `warnings` of `GET /v1/status`, as earlier releases did. */
-export const releasedString = (warning: Warning): string =>
-  WARNINGS[warning.id].releasedBare ? warning.text : sentenceOf(warning);

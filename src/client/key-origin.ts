@@ -57,12 +57,12 @@ async function askWitnesses(
 ): Promise<Origin> {
   let isDisputed = unverifiedHolders !== undefined;
   const read = async (host: HostClient): Promise<boolean> => {
-    const [{ checksOrigin }, key] = await Promise.all([
+    const [{ hardened }, key] = await Promise.all([
       // Only a hardened host checks, and a rollback can undo the hardening.
       host.unchecked('GET /v1/whoami'),
       host.unchecked('GET /v1/keys/{name}', { path: { name: keyId } }),
     ]);
-    const vouches = checksOrigin === true && key.status !== 'pending' && !key.unverifiedHolders;
+    const vouches = hardened === true && key.status !== 'pending' && !key.unverifiedHolders;
     isDisputed ||= !vouches;
     return vouches;
   };

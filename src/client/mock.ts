@@ -333,7 +333,7 @@ export class MockHost implements Host {
     });
     const counts = { versions: purged.length, contents: pins.size - kept.length };
     const version = own.length + Number(isNew);
-    return { address, version, ...counts, kept, erased: [PEER], pending: [], old: [] };
+    return { address, version, ...counts, kept, erased: [PEER], pending: [] };
   }
 
   #add(version: Omit<Version, 'n' | 'time'>): Version {
@@ -389,7 +389,7 @@ export class MockHost implements Host {
       time,
       message,
     });
-    return { channel, recipients: [], unsupported: [], unreachable: [], warnings: [] };
+    return { channel, recipients: [], unreachable: [], warnings: [] };
   }
 
   #subscribe(query: Query, { signal }: HostRequest): HostResponse {

@@ -16,9 +16,8 @@ export type DataKind = (typeof DATA_KINDS)[number];
  * - `count`: the author has used its share of the number of large contents.
  * - `limit`: one of those three. A refusal in the block protocol does not say which.
  * - `disk`: the member's disk is full or failing.
- * - `release`: the content is too large for release 0.3. Only daemons of 0.4 report it to clients.
  */
-export const REFUSAL_REASONS = ['quota', 'capacity', 'count', 'limit', 'disk', 'release'] as const;
+export const REFUSAL_REASONS = ['quota', 'capacity', 'count', 'limit', 'disk'] as const;
 export type RefusalReason = (typeof REFUSAL_REASONS)[number];
 
 export interface Refusal<Peer extends string = PeerId> {
@@ -50,7 +49,6 @@ function causeText({ kind, reason }: Refusal<string>, hosts: string): string {
     count: `the author has reached the maximum number of large files on ${hosts}`,
     limit: `the storage or the author's quota for ${noun} on ${hosts} is full`,
     disk: `the disk of ${hosts} is full or failing`,
-    release: `the content is too large for release 0.3 on ${hosts}`,
   }[reason];
 }
 
@@ -63,7 +61,6 @@ function remedyText({ kind, reason }: Refusal<string>, hosts: string): string {
     count: DELETE_LARGE,
     limit: `${raise}${orDelete}`,
     disk: `free up disk space on ${hosts}, and run \`bzzz doctor\` there`,
-    release: `upgrade bzzz on ${hosts}`,
   }[reason];
 }
 

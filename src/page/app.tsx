@@ -65,7 +65,7 @@ const pendingCount = (overview: Snapshot, { requests }: LocalRequests): number =
   requests.length +
   hostQuestions(overview).length +
   overview.replacements.filter((one) => one.pending).length +
-  (overview.memberChanges?.length ?? 0);
+  overview.memberChanges.length;
 
 const focusTitle = (): void => document.querySelector('h1')?.focus({ preventScroll: true });
 
@@ -214,7 +214,7 @@ function View(props: {
   readonly announce: (text: string) => void;
 }): JSX.Element {
   const { route, overview, forUser, announce } = props;
-  const { steps = [] } = overview;
+  const { steps } = overview;
   const { connector, nameOf } = useCluster();
   const [offline, setOffline] = useState<ReadonlySet<string>>(new Set());
   const toggle = (peerId: string): void => {

@@ -46,9 +46,8 @@ export function availabilityLabel(key: KeyRow, offline: ReadonlySet<string>): La
   return { tone: spare === 0 ? 'warn' : 'good', text };
 }
 
-/** Describes a key's type and rules. Returns `''` for an older daemon, which reports neither. */
-export const keySummary = (key: KeyRow): string =>
-  key.suite === undefined ? '' : `${key.suite} key that ${rulesSummary(key)}`;
+/** Describes a key's type and rules. */
+export const keySummary = (key: KeyRow): string => `${key.suite} key that ${rulesSummary(key)}`;
 
 /** Returns the reason why this host cannot use its share of a key, or `''` if it can. */
 export const ownShareProblem = ({ own }: KeyRow): string =>
@@ -146,7 +145,7 @@ export const sortByName = (holders: KeyRow['holders'], nameOf: NameLookup): KeyR
 /** Creates a name lookup. A host without a name is shown by the end of its peer id. */
 export function nameLookup(
   hosts: Overview['hosts'],
-  removed: Overview['removedHosts'] = [],
+  removed: Overview['removedHosts'],
 ): NameLookup {
   const names = new Map(hosts.map(({ peerId, name }) => [peerId, name]));
   for (const { peerId, name } of removed) names.set(peerId, name && `${name} (removed)`);
@@ -169,7 +168,7 @@ export const ago = (time: string, now: string): string =>
 
 /** Summarizes whether all keys can be used. Returns undefined if there are no keys. */
 export function summary({ keys }: Overview): Label | undefined {
-  const { total, cannot, rows, decrypting = rows.filter((key) => key.decrypts).length } = keys;
+  const { total, cannot, rows, decrypting } = keys;
   if (total === 0) return undefined;
   if (cannot > 0) {
     // The unusable keys come first, but the rows may not have all of them.

@@ -6,7 +6,7 @@ import { callerText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { byName, capitalized, type NameLookup, type Overview, span, type Tone } from './labels.ts';
 
-export type MemberChange = NonNullable<NonNullable<Overview['memberChanges']>[number]['details']>;
+export type MemberChange = Overview['memberChanges'][number]['details'];
 
 export interface Viewpoint {
   readonly self: string;

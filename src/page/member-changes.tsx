@@ -16,23 +16,15 @@ import {
   requestedByText,
   titleText,
 } from './member-change-text.ts';
-import { Warnings } from './state.tsx';
 import { Text, TextWithCode } from './text.tsx';
 
 export function MemberChanges(): JSX.Element {
-  const { memberChanges = [] } = useCluster().overview;
+  const { memberChanges } = useCluster().overview;
   return (
     <>
-      {memberChanges.map(
-        ({ details }) =>
-          details && <ChangeCard key={`${details.change} ${details.host?.peerId}`} of={details} />,
-      )}
-      {/* Release 0.5 sends only a sentence. */}
-      <Warnings
-        title="Pending changes of the members"
-        warnings={memberChanges.filter(({ details }) => details === undefined)}
-        isComplete
-      />
+      {memberChanges.map(({ details }) => (
+        <ChangeCard key={`${details.change} ${details.host?.peerId}`} of={details} />
+      ))}
     </>
   );
 }

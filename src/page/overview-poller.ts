@@ -126,8 +126,7 @@ export class OverviewPoller {
     const [overview, replacements, user] = await Promise.all([
       this.#connector.call('GET /v1/overview'),
       this.#connector.call('GET /v1/replacements').catch((thrown: unknown) => {
-        // `bzzz ui` may be connected to an older release, which lacks the route.
-        if (codeOf(thrown) === 'NOT_FOUND' || missingScope(thrown)) return [];
+        if (missingScope(thrown)) return [];
         throw thrown;
       }),
       this.#user(),
@@ -140,11 +139,6 @@ export class OverviewPoller {
   /** A user's permissions can change at any time, but no other caller becomes a user. */
   async #user(): Promise<User | null> {
     if (this.#last?.user === null) return null;
-    try {
-      return (await this.#connector.call('GET /v1/whoami')).user;
-    } catch (thrown) {
-      if (codeOf(thrown) === 'NOT_FOUND') return null; // an older release
-      throw thrown;
-    }
+    return (await this.#connector.call('GET /v1/whoami')).user;
   }
 }

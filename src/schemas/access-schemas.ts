@@ -30,11 +30,11 @@ export const whoami = z.strictObject({
   host: peerId,
   clusterId: hex,
   clusterName: z.string(),
-  hardened: z.boolean().optional(),
+  hardened: z.boolean(),
   checksOrigin: z
     .boolean()
     .optional()
-    .meta({ description: "Whether this host reports a key's `unverifiedHolders`" }),
+    .meta({ description: 'Use `hardened` instead', deprecated: true }),
   removed: z
     .array(peerId)
     .optional()

@@ -47,7 +47,7 @@ const keyRow = z.strictObject({
   unverified: z.literal(true).optional().meta({
     description: 'Set if one host could have forged the key before the cluster was hardened',
   }),
-  suite: z.string().optional(),
+  suite: z.string(),
   policy: z.string().optional().meta({ description: '`approve` if each request needs approval' }),
   guard: z.strictObject({ approvals: count }).optional(),
   ca: z.enum(['x509', 'ssh']).optional().meta({ description: 'Set for a managed CA' }),
@@ -116,10 +116,9 @@ const signatureRow = z.strictObject({
 
 const change = z.strictObject({ time, component: z.string(), from: z.string(), to: z.string() });
 
-/** Release 0.5 omits `id` and `severity`. */
 const warning = z.strictObject({
-  id: z.string().optional(),
-  severity: z.enum(SEVERITIES).optional(),
+  id: z.string(),
+  severity: z.enum(SEVERITIES),
   text: z.string(),
   command: z.string().nullable(),
 });
@@ -167,8 +166,7 @@ export type MemberChangeDetails = ViewOf<typeof memberChangeDetails>;
 const memberChange = z.strictObject({
   text: z.string(),
   command: z.string().nullable(),
-  /** Release 0.5 omits this. */
-  details: memberChangeDetails.optional(),
+  details: memberChangeDetails,
 });
 
 export const overview = z.strictObject({
@@ -191,26 +189,25 @@ export const overview = z.strictObject({
     .meta({ description: 'The client that made this request' }),
   keys: z.strictObject({
     total: count,
-    decrypting: count.optional().meta({ description: 'Number of decryption keys' }),
+    decrypting: count.meta({ description: 'Number of decryption keys' }),
     cannot: count.meta({ description: 'Number of keys with too few available holders' }),
     found: count,
     rows: z.array(keyRow),
   }),
   questions: z.array(pendingApproval),
-  userRequests: count
-    .optional()
-    .meta({ description: 'Number of requests on this host that wait for approval by users' }),
+  userRequests: count.meta({
+    description: 'Number of requests on this host that wait for approval by users',
+  }),
   hosts: z.array(host),
   /** Former members, which keys and signatures may still mention. */
-  removedHosts: z.array(z.strictObject({ peerId, name: z.string() })).optional(),
+  removedHosts: z.array(z.strictObject({ peerId, name: z.string() })),
   leader: z.strictObject({ peerId, term: count, since: time }).nullable(),
   warnings: z.array(warning),
-  steps: z.array(warning).optional().meta({
+  steps: z.array(warning).meta({
     description: 'The warnings that are remaining steps of a restore or a host replacement',
   }),
   memberChanges: z
     .array(memberChange)
-    .optional()
     .meta({ description: 'Changes of the members that wait for approval' }),
   signatures: z.array(signatureRow),
   components: z.array(z.strictObject({ health: healthStatus, metrics: backendMetrics.nullable() })),

@@ -27,6 +27,5 @@ export const purged = z.strictObject({
   }),
   erased: hosts('Hosts that have erased the contents'),
   pending: hosts('Hosts that are offline or still working, and will erase the contents'),
-  old: hosts('Hosts that run release 0.3 and keep the contents. Empty since release 0.5.'),
 });
 export type PurgeResponse = ViewOf<typeof purged>;

@@ -66,8 +66,8 @@ const backupStatus = z.strictObject({
 });
 export type BackupStatus = ViewOf<typeof backupStatus>;
 
-const hardened = z.boolean().optional().meta({
-  description: 'Whether two hosts must approve each change of the members. Release 0.4 omits this.',
+const hardened = z.boolean().meta({
+  description: 'Whether two hosts must approve each change of the members.',
 });
 
 export const status = z.strictObject({
@@ -96,7 +96,7 @@ export const status = z.strictObject({
   uptimeMs: z.number(),
   /** Log lines that could not be written since the daemon started. */
   logLinesLost: count,
-  /** The used fraction of this host's record store. A warning appears from 0.8. */
+  /** The used fraction of this host's record store. A warning appears from 80 %. */
   recordStoreUsed: z.number(),
   storage: z.strictObject({
     capacity: count.meta({ description: 'The setting storage.capacity, in bytes' }),
@@ -140,13 +140,12 @@ export const status = z.strictObject({
         command: z.string().optional().meta({ description: 'The main command in the remedy' }),
       }),
     )
-    .optional()
-    .meta({ description: 'The entries of `warnings` as data, in the same order. Since 0.6' }),
+    .meta({ description: 'The entries of `warnings` as data, in the same order' }),
 });
 export type StatusResponse = ViewOf<typeof status>;
 
 /** The status of a daemon whose host has not joined a cluster yet. */
-export const setupStatus = status.extend({
+export const setupStatus = status.omit({ hardened: true }).extend({
   peerId: z.null(),
   cluster: z.null(),
   clusterId: z.null(),
@@ -328,8 +327,8 @@ const pendingChange = z.strictObject({
   waitingFor: z.array(peerId).meta({ description: 'The approval of one of these hosts suffices' }),
   text: z.string(),
   remedy: z.string(),
-  /** The command in the remedy. Release 0.5 omits this. */
-  command: z.string().optional(),
+  /** The command in the remedy. */
+  command: z.string(),
 });
 export type PendingChangeView = ViewOf<typeof pendingChange>;
 export const approvedInvitation = z.strictObject({
@@ -357,17 +356,17 @@ export const roster = z.strictObject({
       since: count,
     }),
   ),
-  hardened: hardened,
-  /** The changes that wait for a second host's approval. Release 0.4 omits this. */
-  pending: z.array(pendingChange).optional(),
+  hardened,
+  /** The changes that wait for a second host's approval. */
+  pending: z.array(pendingChange),
   approvedPeers: z.array(peerId).optional().meta({
     description: 'New hosts that this host has approved and that have not joined, if any',
   }),
   approvedInvitations: z.array(approvedInvitation).optional().meta({
     description: "Other hosts' invitations that this host has approved, if any",
   }),
-  /** Hosts that were removed or have left. Older releases omit this. */
-  removed: z.array(namedHost).optional(),
+  /** Hosts that were removed or have left. */
+  removed: z.array(namedHost),
 });
 export type RosterResponse = ViewOf<typeof roster>;
 
@@ -498,7 +497,7 @@ export const invitationApprovalRequest = inviteRequest.pick({ role: true, hosts:
 export const inviteResponse = z.strictObject({
   invitation: z.string(),
   expiresAt: time,
-  id: z.string().optional(),
+  id: z.string(),
   /** Present if this host has a recovery list, which the new hosts need too. */
   hasRecoveryList: z.literal(true).optional(),
   /** Present in a cluster with administrators, whom the new hosts should check. */
@@ -581,7 +580,6 @@ export const version = z.strictObject({
 });
 export type VersionResponse = ViewOf<typeof version>;
 
-/** Daemons before release 0.3 omit `id` and `parents`. */
 const linkedVersion = version.extend({
   id: hex.optional().meta({ description: 'Version ID, which is the same on every host' }),
   parents: z
@@ -716,7 +714,7 @@ export const acknowledgement = ack;
 export const content = z.strictObject({
   pin: z.string().meta({ description: 'Content hash' }),
   size: count,
-  /** null if unknown. For content stored by release 0.1, this is the time of the upgrade. */
+  /** null if unknown. */
   storedAt: time.nullable(),
   /** This host, and the members that had a replica when this host last checked. */
   holders: z.array(peerId),
@@ -767,7 +765,6 @@ export const contentRemoved = z.strictObject({
   kept: z
     .array(peerId)
     .meta({ description: 'Hosts that keep the content because another host also stored it' }),
-  old: z.array(peerId).meta({ description: 'Always empty; kept for existing clients' }),
   away: z
     .array(peerId)
     .meta({ description: 'Offline hosts, which will delete the content when they reconnect' }),

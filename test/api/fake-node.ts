@@ -10,6 +10,7 @@ import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import type { JobView } from '../../src/election/jobs/types.ts';
 import type { ProgramReport } from '../../src/election/placement.ts';
 import type {
@@ -249,6 +250,13 @@ const TOKEN = {
   usedAt: null,
 };
 
+const FEW_VOTERS = {
+  id: 'voters',
+  severity: 'warning',
+  text: 'the cluster has only 1 voter',
+  remedy: 'add or promote two more hosts',
+} as const;
+
 const OVERVIEW: OverviewResponse = {
   at: TIME,
   cluster: 'lab',
@@ -256,11 +264,15 @@ const OVERVIEW: OverviewResponse = {
   version: '0.2.0',
   ready: true,
   startedAt: '2026-01-01T00:00:00.000Z',
-  keys: { total: 0, cannot: 0, found: 0, rows: [] },
+  keys: { total: 0, decrypting: 0, cannot: 0, found: 0, rows: [] },
   questions: [],
+  userRequests: 0,
   hosts: [],
+  removedHosts: [],
   leader: null,
   warnings: [],
+  steps: [],
+  memberChanges: [],
   signatures: [],
   components: [],
   changes: [],
@@ -285,7 +297,6 @@ type FakeParty = Pick<
   | 'stopKey'
   | 'startKey'
   | 'exportKey'
-  | 'takeShare'
   | 'lendShare'
   | 'settleShare'
   | 'exportShare'
@@ -440,6 +451,7 @@ export function fakeNode(): FakeNode {
       peerId: PEER_A,
       cluster: 'lab',
       clusterId: HASH,
+      hardened: false,
       role: 'persistent',
       ready: true,
       draining: false,
@@ -463,7 +475,8 @@ export function fakeNode(): FakeNode {
       backup: { createdAt: null, missing: [], outdated: [] },
       restBlockedBy: [],
       components: [HEALTH],
-      warnings: ['the cluster has only 1 voter; add or promote two more hosts'],
+      warnings: [sentenceOf(FEW_VOTERS)],
+      warningDetails: [FEW_VOTERS],
     }),
     overview: async (find) => note('overview', [find], OVERVIEW),
     health: async () => [HEALTH],
@@ -479,6 +492,9 @@ export function fakeNode(): FakeNode {
         { peerId: PEER_A, role: 'persistent', voter: true, since: 0 },
         { peerId: PEER_B, name: 'shelf', role: 'persistent', voter: false, since: 1 },
       ],
+      hardened: false,
+      pending: [],
+      removed: [],
     }),
     removeMember: async (peer) =>
       note('removeMember', [peer], { epoch: 3, keysStillHeld: ['release'] }),
@@ -496,7 +512,7 @@ export function fakeNode(): FakeNode {
     submitJob: async (request) => note('submitJob', [request], JOB),
     leave: async () => note('leave', [], { epoch: 3 }),
     invite: async (request) =>
-      note('invite', [request], { invitation: 'bzzz1abc', expiresAt: TIME }),
+      note('invite', [request], { invitation: 'bzzz1abc', expiresAt: TIME, id: 'aa' }),
     invitations: async () => [
       { id: 'aa', role: 'persistent', noVoter: false, expiresAt: TIME, state: 'open' },
     ],
@@ -577,7 +593,6 @@ export function fakeNode(): FakeNode {
       approve: async (id) => note('approveSession', [id], SESSION),
       deny: async (id, reason) => note('denySession', [id, reason], SESSION),
     },
-    takeShare: (name) => note('takeShare', [name], '{}\n'),
     lendShare: (name) => note('lendShare', [name], { text: '{}\n', receipt: 'ab' }),
     settleShare: (...of) => note('settleShare', of, undefined),
     exportShare: async (name) => note('exportShare', [name], '{}\n'),
@@ -618,7 +633,6 @@ export function fakeNode(): FakeNode {
         kept: [],
         erased: [PEER_A],
         pending: [PEER_B],
-        old: [],
       }),
     removeVersion: async (address, options) =>
       note('removeVersion', [address, options], {
@@ -690,7 +704,6 @@ export function fakeNode(): FakeNode {
         pin: 'bafkreia',
         gone: [PEER_A],
         kept: [],
-        old: [PEER_B],
         away: [],
         held: [PEER_B],
       }),

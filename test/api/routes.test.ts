@@ -165,7 +165,6 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/sessions/:id': ['/v1/sessions/efef'],
   'GET /v1/sessions/:id/message': ['/v1/sessions/efef/message'],
   'GET /v1/sessions/:id/review': ['/v1/sessions/efef/review'],
-  'POST /v1/keys/:name/share': ['/v1/keys/release/share'],
   'POST /v1/keys/:name/share/lend': ['/v1/keys/release/share/lend'],
   'POST /v1/keys/:name/share/settle': [
     '/v1/keys/release/share/settle',
@@ -384,7 +383,6 @@ const OWNER_ONLY = [
   'POST /v1/keys/:name/retire',
   'POST /v1/keys/:name/rules',
   'POST /v1/keys/:name/seals',
-  'POST /v1/keys/:name/share',
   'POST /v1/keys/:name/share-export',
   'POST /v1/keys/:name/share/lend',
   'POST /v1/keys/:name/share/settle',

@@ -150,7 +150,6 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/keys/:name/resolve': body((n) => ({ with: `host-${n}` })),
   'POST /v1/keys/:name/retire': body(() => ({ wipe: true })),
   'POST /v1/keys/:name/rules': body(() => ({ policy: 'auto' })),
-  'POST /v1/keys/:name/share': plain,
   'POST /v1/keys/:name/share-export': plain,
   'POST /v1/keys/:name/share/lend': plain,
   'POST /v1/keys/:name/share/settle': body((n) => ({

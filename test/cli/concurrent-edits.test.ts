@@ -131,22 +131,6 @@ describe('a page with a conflict', () => {
     expect((await edit(`sed -i '/^[<=>]\\{7\\}/d' "$1"`)).code).toBe(0);
     expect(await current()).toBe(page('tue'));
   });
-
-  it('is merged through a daemon that reports no parents', async () => {
-    await conflict();
-    const { history } = h.node;
-    const unlinked = <T extends object>(one: T) => ({ ...one, id: undefined, parents: undefined });
-    h.node.set('history', async (...args) =>
-      (await history(...args)).map(
-        (entry) => ({ ...unlinked(entry), siblings: entry.siblings.map(unlinked) }) as never,
-      ),
-    );
-    expect((await edit(FRIDAY)).code).toBe(0);
-    expect(await current()).toBe(page('mon', 'tue', 'fri'));
-    await duringPartition(() => Promise.all([putText(a, page('mon')), putText(b, page('mon'))]));
-    expect(await edit(FRIDAY)).toMatchObject({ code: 0, stderr: '' });
-    expect(await current()).toBe(page('mon', 'fri'));
-  });
 });
 
 it('a page that somebody else creates meanwhile stays, and both texts are kept', async () => {

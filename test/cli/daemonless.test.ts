@@ -265,7 +265,7 @@ describe('config', () => {
 
   it('check reports the invalid setting, its source and the closest valid name', async () => {
     const good = await run(['config', 'check', '--json'], { RUSTLE_TIMEOUT_MS: '700' });
-    expect(JSON.parse(good.stdout)).toEqual({ ok: true, unused: [] });
+    expect(JSON.parse(good.stdout)).toEqual({ ok: true });
     const bad = await run(['config', 'check'], { BZZZ_LOG_LEVLE: 'info' });
     expectFailure(bad, 2, /env BZZZ_LOG_LEVLE.*BZZZ_LOG_LEVEL/, 'BAD_CONFIG');
   });

@@ -211,7 +211,9 @@ describe('A4: edit', () => {
       const siblings = (found.siblings ?? []).map((one) => ({ ...one, version: 2 }));
       return { ...found, version: 2, siblings };
     });
-    h.node.set('history', async () => [{ ...versionOf(base), siblings: [] }]);
+    h.node.set('history', async () => [
+      { ...versionOf(base), id: 'aa', parents: [], siblings: [] },
+    ]);
     await editor(APPEND);
     const ran = await run('edit', PAGE);
     expect(ran.code, ran.stderr).toBe(0);

@@ -264,7 +264,6 @@ describe('completion', () => {
   });
 
   it.each([
-    ['mem', 'members'],
     ['key ro', 'rotate'],
     ['key li', 'list'],
     ['key rotate x', 'xkeys'],

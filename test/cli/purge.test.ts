@@ -41,7 +41,7 @@ beforeEach(() => {
     purged.push(address);
     const addresses = [twins.get(address)!].filter((twin) => !purged.includes(twin));
     const kept = addresses.length === 0 ? [] : [{ pin: 'bafkreia', addresses }];
-    const hosts = { erased: [PEER_A], pending: [PEER_B], old: [] };
+    const hosts = { erased: [PEER_A], pending: [PEER_B] };
     return { address, version: 3, versions: 1, contents: 1 - kept.length, kept, ...hosts };
   });
 });
@@ -64,7 +64,7 @@ it('waits for the write rate limit, as the other commands for directories do', a
   h.node.set('purge', async (address) => {
     if (purged.push(address) === 1)
       throw new BzzzError('BUSY', 'too fast', { details: { waitMs: 1 } });
-    const hosts = { erased: [PEER_A], pending: [], old: [] };
+    const hosts = { erased: [PEER_A], pending: [] };
     return { address, version: 3, versions: 1, contents: 1, kept: [], ...hosts };
   });
   const { code, stdout } = await run('-r', 'old');

@@ -100,17 +100,6 @@ describe('key share', () => {
     expect(readFileSync(out, 'utf8')).toBe(TEXT);
     h.node.set('settleShare', original);
   });
-
-  it('takes the share in one call from a daemon of the first release', async () => {
-    const out = join(h.dir, 'old');
-    h.node.set('lendShare', () => {
-      throw new BzzzError('NOT_FOUND', 'no route');
-    });
-    h.node.set('takeShare', () => TEXT);
-    expect((await take(out)).code).toBe(0);
-    expect(readFileSync(out, 'utf8')).toBe(TEXT);
-    expect(settled()).toEqual([]);
-  });
 });
 
 describe('a share file', () => {

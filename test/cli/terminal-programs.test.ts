@@ -41,7 +41,12 @@ function overviewWith(approvals: number, keys = 30): OverviewResponse {
   const { at } = empty;
   return {
     ...empty,
-    warnings: times(3, (i) => ({ text: `warning ${i} ${'word '.repeat(30)}`, command: null })),
+    warnings: times(3, (i) => ({
+      id: 'backup',
+      severity: 'warning',
+      text: `warning ${i} ${'word '.repeat(30)}`,
+      command: null,
+    })),
     questions: times(approvals, (i) => ({
       sessionId: idOf(i).repeat(4),
       key: 'release',
@@ -56,11 +61,14 @@ function overviewWith(approvals: number, keys = 30): OverviewResponse {
     })),
     keys: {
       total: keys,
+      decrypting: 0,
       cannot: 0,
       found: keys,
       rows: times(keys, (i) => ({
         name: `key-${i}`,
         keyId: 'ab'.repeat(32),
+        suite: 'ed25519',
+        policy: 'auto',
         threshold: 2,
         spare: 1,
         holders: times(9, () => ({ peerId: PEER_A, state: 'signs' })),
@@ -187,11 +195,6 @@ describe('the summary of status', () => {
     ['no problem', {}, 'Cluster lab is healthy.\n\npeer id'],
     ['a warning', { warningDetails: [away] }, `${attention}warning  shed is offline: start it\n`],
     [
-      'a warning from 0.5',
-      { warningDetails: undefined, warnings: ['old'] },
-      `${attention}warning  old\n`,
-    ],
-    [
       'a failed component',
       { components: [{ ...election, status: 'failed', reason: 'no quorum' }] },
       `${attention}failed  election: no quorum\n`,
@@ -247,12 +250,9 @@ describe('the text of status', () => {
     const steps = [{ hosts: ['attic'], text: 'unlock it', command: null }];
     const warningDetails = [...stepWarnings(steps), warning('backup', 'sad', 'smile')];
     const warnings = warningDetails.map(sentenceOf);
-    // The command line of release 0.5 finds the steps among the warnings by this exact sentence.
     expect(warnings[0]).toBe('step 1 of 1, on attic: unlock it');
     const text = await textWith({ steps, warnings, warningDetails });
     expect(text.match(/unlock it|sad/g)).toEqual(['sad', 'unlock it']);
-    const ofOldDaemon = await textWith({ steps, warnings, warningDetails: undefined });
-    expect(ofOldDaemon.match(/unlock it|sad: smile/g)).toEqual(['unlock it', 'sad: smile']);
   });
 });
 
@@ -283,10 +283,6 @@ describe('the wait for admission', () => {
       message: 'another key',
       hint: 'start again',
     });
-  });
-
-  it('prints the sentences of a 0.5 daemon after the timeout', async () => {
-    expect(await outcome({})).toEqual(['waiting', ['waiting: approve it']]);
   });
 });
 

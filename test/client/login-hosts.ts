@@ -150,7 +150,7 @@ export class FakeHost {
       clusterName: 'lab',
       hosts: this.view,
       members: this.members ?? this.view,
-      ...(this.removed && { hardened: true, checksOrigin: true, removed: this.removed }),
+      ...(this.removed && { hardened: true, removed: this.removed }),
     };
   }
 }

@@ -95,7 +95,7 @@ it('rm deletes content everywhere after every host that stored it has unpinned i
   const [{ pin }] = await first.json<[Put]>(['rm', '--list']);
   expect((await first.json<Removed>(['rm', pin])).kept).not.toEqual([]);
   expect(Buffer.compare(await got(first, `ucxl://self:a@lab:b/*=${pin}/c`), bytes)).toBe(0);
-  expect(await second.json<Removed>(['rm', pin])).toMatchObject({ kept: [], old: [], away: [] });
+  expect(await second.json<Removed>(['rm', pin])).toMatchObject({ kept: [], away: [] });
   const ran = await first.cli(['get', `ucxl://self:a@lab:b/*=${pin}/c`]);
   expect(ran).toMatchObject({ code: 4 });
 });
@@ -144,7 +144,7 @@ it('each replica can unpin the content of a removed host, which frees the space'
   });
   const responses = [];
   for (const node of both) responses.push(await node.json(['rm', pin]));
-  const none = { pin, kept: [], old: [], away: [] };
+  const none = { pin, kept: [], away: [] };
   expect(responses).toEqual([
     { ...none, gone: [first.peerId], held: [second.peerId] },
     { ...none, gone: [second.peerId], held: [] },

@@ -63,7 +63,7 @@ describe('orphaned content', () => {
     remove(0);
     const [first, second] = [at(1), at(2)];
     expect(first.blocks.own.listOrphaned()).toMatchObject([{ root, storedBy: [at(0).id] }]);
-    const none = { kept: [], old: [], away: [] };
+    const none = { kept: [], away: [] };
     const response = await first.blocks.unpin(root);
     expect(response).toEqual({ ...none, gone: [first.id], held: [second.id] });
     expect(first.blocks.status()).toMatchObject({ contents: 0, usedBytes: 0 });

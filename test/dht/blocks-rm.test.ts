@@ -63,7 +63,7 @@ describe('unpinned content', () => {
     expect(holders(root)).toEqual([0, 1, 2]);
     const { gone, ...rest } = await at(0).blocks.unpin(root);
     expect([...gone].sort()).toEqual(ids(0, 1, 2));
-    expect(rest).toEqual({ kept: [], old: [], away: [], held: [] });
+    expect(rest).toEqual({ kept: [], away: [], held: [] });
     for (const { blocks } of nodes) {
       expect(blocks.status()).toMatchObject({ contents: 0, usedBytes: 0 });
     }

@@ -12,7 +12,6 @@ import {
 import { describe, expect, it } from 'vitest';
 import { parseRules } from '../../src/mpc/policy/formats/rule-text.ts';
 import { ruleWarnings } from '../../src/mpc/policy/formats/warnings.ts';
-import { stableSummary } from '../../src/mpc/policy/stable-summary.ts';
 import {
   members,
   OTHER,
@@ -81,12 +80,6 @@ describe('token calls', () => {
 
   it('do not hide ether that is sent with them', () => {
     expect(parse(call(pay, 10n ** 18n)).text).toContain(`1 ether to ${TO}`);
-  });
-
-  it('keep their released summary for policy programs', () => {
-    expect(stableSummary(parse(call(pay)))).toBe(
-      `Ethereum call 0xa9059cbb, 0 ether to ${TO} on chain 1, fee up to 0.00063 ether`,
-    );
   });
 
   const calls = 'call=0xa9059cbb,call=0x095ea7b3,call=0x23b872dd,call=0x39509351';
@@ -159,9 +152,8 @@ describe('permits', () => {
 
   it('show the spender and amount', () => {
     const args = permit('Permit', erc2612, [THIRD, OTHER, maxUint256, 0n, 0n]);
-    const released = `Ethereum typed data Permit for ${TO} on chain 1`;
-    expect(parse(...args).text).toBe(`${released}; token permit of unlimited units for ${OTHER}`);
-    expect(stableSummary(parse(...args))).toBe(released);
+    const plain = `Ethereum typed data Permit for ${TO} on chain 1`;
+    expect(parse(...args).text).toBe(`${plain}; token permit of unlimited units for ${OTHER}`);
     expect(rows(...args)['if ERC-20']?.at(-1)).toContain('(unlimited)');
   });
 });

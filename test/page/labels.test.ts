@@ -49,6 +49,8 @@ it.each([
 const key: KeyRow = {
   name: 'release',
   keyId: 'ab',
+  suite: 'ed25519',
+  policy: 'auto',
   threshold: 2,
   spare: 1,
   own: null,

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { releasedString, sentenceOf, warning } from '../../src/base/warning.ts';
+import { sentenceOf } from '../../src/base/warning.ts';
 import { compareSettings } from '../../src/config/shared.ts';
 import type { ReplacementKeyView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
@@ -194,13 +194,4 @@ it("gives doctor the error's own hint for a policy program that cannot run", asy
       remedy: expect.stringContaining('execute permission'),
     },
   ]);
-});
-
-it.each([
-  ['not-ready', 'problem'],
-  // The command line of release 0.5 compares these two.
-  ['awaiting-approval', 'problem: remedy'],
-  ['old-release', 'problem; remedy'],
-] as const)('the string of %s keeps its released form', (id, expected) => {
-  expect(releasedString(warning(id, 'problem', 'remedy'))).toBe(expected);
 });

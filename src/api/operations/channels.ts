@@ -36,7 +36,6 @@ const publish = operation({
   response: z.strictObject({
     channel: z.string(),
     recipients: hosts('The other hosts to which the message was sent'),
-    unsupported: hosts('Empty since release 0.5, in which every host has channels'),
     unreachable: hosts('The hosts that are disconnected or congested'),
     warnings: z.array(z.string()),
   }),
@@ -46,7 +45,7 @@ const publish = operation({
     const published = await channels.publish(body.channel, body.message);
     const missed = published.unreachable.map((peer) => names.reference(peer)).join(', ');
     const warnings = missed === '' ? [] : [`not sent to ${missed}: disconnected or congested`];
-    return { channel: body.channel, ...published, unsupported: [], warnings };
+    return { channel: body.channel, ...published, warnings };
   },
 });
 

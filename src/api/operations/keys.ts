@@ -261,20 +261,6 @@ const exportKey = operation({
   }),
 });
 
-const takeShare = operation({
-  summary: "Return a delegate's share as a key package and wipe it from this host",
-  scope: 'owner',
-  budget: API_BUDGETS.admin,
-  retry: 'if-unsent',
-  trust: { oneHost: 'owner' },
-  audit: 'key.take-share',
-  response: s.exportedShare,
-  run: ({ node }, { params }) => ({
-    format: 'zf-json' as const,
-    text: node.party.takeShare(params.name ?? ''),
-  }),
-});
-
 const lendShare = operation({
   summary:
     "Start moving a delegate's share to the client, and keep a disabled copy until the move ends",
@@ -433,7 +419,6 @@ export const keyRoutes = {
   'GET /v1/keys': { operation: listKeys },
   'GET /v1/keys/:name': { operation: getKey },
   'GET /v1/keys/:name/export': { operation: exportKey },
-  'POST /v1/keys/:name/share': { operation: takeShare },
   'POST /v1/keys/:name/share/lend': { operation: lendShare },
   'POST /v1/keys/:name/share/settle': { operation: settleShare },
   'POST /v1/keys/:name/share-export': { operation: exportShare },

@@ -11,6 +11,7 @@ import { decodeField } from '../../base/api-input.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { HARDENED_WHOAMI_FIELDS } from '../../base/previous-release.ts';
 import type { Node } from '../../node/node.ts';
 import { admittedNames } from '../../roster/endorsement.ts';
 import * as s from '../../schemas/access-schemas.ts';
@@ -50,7 +51,7 @@ export function hostsOf(node: Node): Link['hosts'] {
   });
 }
 
-export function linkOf(node: Node): Link {
+export function linkOf(node: Node): Required<Link> {
   const { clusterId, clusterName, hardenedAt } = node.roster.view;
   const { current } = node.accessLists;
   const providers = current ? providersOf(current.list) : [];
@@ -74,7 +75,7 @@ function whoamiOf(node: Node, grant: Grant, caller: string): s.WhoamiResponse {
     ...link,
     members: membersOf(node),
     ...(link.hardened && {
-      checksOrigin: true,
+      ...HARDENED_WHOAMI_FIELDS,
       removed: [...node.roster.view.formerMembers.keys()].slice(-LIMITS.rosterMembers),
     }),
   };

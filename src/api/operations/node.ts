@@ -13,7 +13,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { compareText, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { HIDDEN } from '../../base/setting-values.ts';
-import { publicFields, releasedString, type Warning, warning } from '../../base/warning.ts';
+import { publicFields, sentenceOf, type Warning, warning } from '../../base/warning.ts';
 import { describeConfig } from '../../config/config.ts';
 import { healthStatus } from '../../dht/health.ts';
 import type { Node } from '../../node/node.ts';
@@ -46,7 +46,7 @@ import { viewerOf } from './roster-approvals.ts';
 const warningFields = (
   all: readonly Warning[],
 ): Pick<s.StatusResponse, 'warnings' | 'warningDetails'> => ({
-  warnings: all.map(releasedString),
+  warnings: all.map(sentenceOf),
   warningDetails: all.map(publicFields),
 });
 

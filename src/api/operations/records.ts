@@ -12,6 +12,7 @@ import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { PURGE_FIELDS } from '../../base/previous-release.ts';
 import { listUnderReplicated } from '../../node/records/under-replicated.ts';
 import { unsealed, unsealRequest } from '../../schemas/encryption-schemas.ts';
 import { writeRequestId } from '../../schemas/idempotency-key.ts';
@@ -366,12 +367,16 @@ const purgeRecord = operation({
   },
   isReplicated: true,
   body: purgeRequest,
-  response: purged,
-  run: ({ addresses }, { body: { address, ack, ifVersion } }) =>
-    addresses.purge(address, {
+  response: purged.extend({
+    old: z.array(z.string()).optional().meta({ description: 'Always empty', deprecated: true }),
+  }),
+  run: async ({ addresses }, { body: { address, ack, ifVersion } }) => ({
+    ...(await addresses.purge(address, {
       ...(ack !== undefined && { require: ack }),
       ...(ifVersion !== undefined && { ifVersion }),
-    }),
+    })),
+    ...PURGE_FIELDS,
+  }),
 });
 
 const listContents = operation({

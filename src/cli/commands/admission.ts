@@ -17,7 +17,7 @@ const POLL_MS = 200;
 /**
  * Returns `member` once the host is admitted, `approval` if an operator must approve it first, and
  * `waiting` after the timeout.
- * @param warn is called for each host that runs too old a release, which also ends the wait.
+ * @param warn is called for each host whose release is unsupported, which also ends the wait.
  * @throws NOT_A_MEMBER if the cluster refused this host, or this host refused the cluster.
  */
 export async function waitForAdmission(
@@ -26,12 +26,10 @@ export async function waitForAdmission(
   warn: (text: string) => void,
 ): Promise<'member' | 'approval' | 'waiting'> {
   const end = performance.now() + TIMEOUT_MS;
-  let sentences: readonly string[] = [];
   while (performance.now() < end) {
     const status = await daemon.invoke('GET /v1/status');
     if (status.role !== null) return 'member';
-    const { warningDetails = [] } = status;
-    if (status.warningDetails === undefined) sentences = status.warnings;
+    const { warningDetails } = status;
     const mismatch = warningDetails.find(({ id }) => id === 'cluster-mismatch');
     if (mismatch)
       throw new BzzzError('NOT_A_MEMBER', mismatch.text, {
@@ -55,7 +53,5 @@ export async function waitForAdmission(
     if (refusals.length > 0) return 'waiting';
     await sleep(POLL_MS, undefined, { signal });
   }
-  // The warnings of release 0.5 have no IDs, but they tell the operator what the host waits for.
-  for (const sentence of sentences) warn(sentence);
   return 'waiting';
 }

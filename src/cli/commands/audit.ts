@@ -185,13 +185,12 @@ function actionText({ quiet }: Context, { action }: AuditRow): string {
   return meaning === undefined ? action : `${action} (${meaning})`;
 }
 
-/** Scripts get no name of a token or user, because earlier releases print none. */
 function subjectText({ quiet }: Context, row: AuditRow, nameOf: NameLookup): string {
   const { action, key, peer, address = '', details } = row;
-  if (action.startsWith('token.') && !quiet) return String(details?.name ?? details?.id ?? '');
-  const users = quiet ? undefined : changedUsersText(row);
+  if (action.startsWith('token.')) return String(details?.name ?? details?.id ?? '');
+  const users = changedUsersText(row);
   if (users !== undefined) return users;
-  // Not for other actions, whose subject scripts may compare with the key's name.
+  // A script may compare the subject with the key's name.
   if (action === 'key.contributed' && !quiet) {
     const ids = ['serial', 'number', 'jti', 'nonce', 'part'].flatMap((name) =>
       details?.[name] === undefined ? [] : `${name} ${details[name]}`,

@@ -72,8 +72,6 @@ async function checkConfig(context: Context): Promise<void> {
   ];
   const document = {
     ok: true,
-    // Always empty. The field remains because scripts may read it.
-    unused: [],
     ...(ignored.length === 0 ? {} : { ignored }),
     ...(warnings.length === 0 ? {} : { warnings }),
   };

@@ -10,7 +10,7 @@ import { fileText } from '../../base/file-text.ts';
 import { BITCOIN_NETWORKS } from '../../formats/types.ts';
 import type { ExportResponse, LentShareResponse } from '../../mpc/api/responses.ts';
 import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
-import { removePrivateFile, writePrivateFile } from '../../storage/datadir.ts';
+import { removePrivateFile } from '../../storage/datadir.ts';
 import { syncDir } from '../../system/atomic-write.ts';
 import { isWrittenDirectly } from '../../system/user-file.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -112,15 +112,8 @@ async function exportShare(context: Context, name: string, options: ExportOption
  */
 async function takeShare(context: Context, name: string, out: string): Promise<void> {
   const client = await context.client({ waitForStart: true, uninterruptible: true });
-  const lent = await client
-    .invoke('POST /v1/keys/:name/share/lend', { params: { name } })
-    .catch((thrown: unknown) => {
-      if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return undefined;
-      throw thrown;
-    });
-  // Either the daemon is too old for the two-step handover, or there is no share.
-  if (lent === undefined) await takeShareInOneStep(client, name, out);
-  else await storeLentShare(context, client, { name, out, ...lent });
+  const lent = await client.invoke('POST /v1/keys/:name/share/lend', { params: { name } });
+  await storeLentShare(context, client, { name, out, ...lent });
   const document = { file: out, warning: WARNING };
   context.result(
     document,
@@ -163,22 +156,6 @@ async function storeLentShare(
     context.io.err.write(
       `warning: the share was written to ${out}, but notifying the daemon failed: ${error.message}\n`,
     );
-  }
-}
-
-/**
- * The one-step handover of older releases, in which the daemon wipes the share as it responds. The
- * file is created before the request, so that a bad path cannot lose the only copy.
- */
-async function takeShareInOneStep(client: ControlClient, name: string, out: string): Promise<void> {
-  await writePrivateFile(out, new Uint8Array(0), 'create');
-  try {
-    const { text } = await client.invoke('POST /v1/keys/:name/share', { params: { name } });
-    const bytes = new TextEncoder().encode(text);
-    await writePrivateFile(out, bytes, 'replace').finally(() => bytes.fill(0));
-  } catch (error) {
-    await removePrivateFile(out);
-    throw error;
   }
 }
 

@@ -218,7 +218,7 @@ export function addKeyPassphrase(key: Command, act: Act): void {
       'Encrypt the shares with a key file in the data directory instead of a passphrase',
     )
     .option('--identity', "Also encrypt this host's identity key and TLS key with the passphrase")
-    .option('--no-identity', 'Store those two keys unencrypted, as bzzz 0.3 requires')
+    .option('--no-identity', 'Store those two keys unencrypted')
     .addHelpText(
       'after',
       '\nFor the system service, run it as root with --generate or --file. It seals the passphrase\n' +

@@ -93,8 +93,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
     (k) => (context.isBrief ? newKeyText(k) : keyText(context, k, names)),
     ({ keyId }) => [keyId],
   );
-  // Scripts read the output of the forms that earlier releases accept.
-  if (threshold === undefined || key.guard !== undefined) await printFirstUse(context, key);
+  await printFirstUse(context, key);
 }
 
 async function listKeys(context: Context): Promise<void> {

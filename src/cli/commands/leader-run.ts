@@ -43,8 +43,6 @@ const FATAL: readonly ErrorCode[] = [
   'NOT_A_VOTER',
   'REMOVED_FROM_ROSTER',
   'NOT_SUPPORTED',
-  // The daemon was replaced by an older release, which lacks the route.
-  'NOT_FOUND',
 ];
 
 /** A daemon that hangs must not delay the exit, and with it the restart, for long. */

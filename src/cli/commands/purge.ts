@@ -109,7 +109,7 @@ async function purge(
     () => resultText(files, nameOf, isDirectory),
     () => files.map(({ address }) => displayName(address)),
   );
-  context.warn(warningsOf(files, nameOf));
+  context.warn(warningsOf(files));
 }
 
 function promptFor({ addresses, names, isDirectory }: Selection): Prompt {
@@ -143,7 +143,7 @@ async function purgeEach(
   return requests.flatMap(({ address }) => done.get(address) ?? []);
 }
 
-const hostsIn = (files: readonly PurgeResponse[], group: 'erased' | 'pending' | 'old') => [
+const hostsIn = (files: readonly PurgeResponse[], group: 'erased' | 'pending') => [
   ...new Set(files.flatMap((one) => one[group])),
 ];
 
@@ -161,7 +161,7 @@ function resultText(
   nameOf: NameLookup,
   isDirectory: boolean,
 ): string {
-  const [pending, old] = [hostsIn(files, 'pending'), hostsIn(files, 'old')];
+  const pending = hostsIn(files, 'pending');
   const erased = hostsIn(files, 'erased').filter((peer) => !pending.includes(peer));
   const row = (name: string, peers: readonly string[], note = ''): [string, string][] =>
     peers.length === 0 ? [] : [[name, `${peers.map(nameOf).join(', ')}${note}`]];
@@ -175,21 +175,17 @@ function resultText(
     ['purged', isDirectory ? `${versions} of ${counted(files.length, 'file')}` : versions],
     ...row(erasesAny ? 'erased on' : 'recorded on', erased),
     ...row('pending', pending, pendingNote(files)),
-    ...row('not erased', old, ' (release 0.3 keeps the content until it is upgraded)'),
     ['snapshots', 'existing snapshots still have the content'],
   ]);
 }
 
-function warningsOf(files: readonly PurgeResponse[], nameOf: NameLookup): readonly string[] {
+function warningsOf(files: readonly PurgeResponse[]): readonly string[] {
   const kept = new Map(
     files.flatMap((one) => one.kept.map(({ pin, addresses }) => [pin, addresses])),
   );
-  const warnings = [...kept].map(([pin, addresses]) => {
+  return [...kept].map(([pin, addresses]) => {
     const names = addresses.map(displayName);
     const command = `bzzz rm --purge ${shellQuote(names[0] ?? 'PATH')}`;
     return `content ${pin} was not erased, because it is also in a version of ${names.join(', ')}; to erase it, purge each of those files, as in \`${command}\``;
   });
-  const old = hostsIn(files, 'old').map(nameOf);
-  if (old.length > 0) warnings.push(`the content is still readable on ${old.join(', ')}`);
-  return warnings;
 }

@@ -157,7 +157,7 @@ async function reportWaitingRemovals(
   { hosts, keys }: ReplacementView,
 ): Promise<void> {
   if (context.json || keys.some(({ state }) => state === 'approval')) return;
-  const { pending = [] } = await client.invoke('GET /v1/roster');
+  const { pending } = await client.invoke('GET /v1/roster');
   const removals = pending.filter(
     ({ change, host }) => change === 'remove' && hosts.some(({ old }) => old === host?.peerId),
   );
@@ -345,11 +345,7 @@ export async function pendingReplacementsText(
 ): Promise<string> {
   const lines = new Set<string>();
   for (const client of context.json || context.quiet ? [] : clients) {
-    const all = await client.invoke('GET /v1/replacements').catch((thrown: unknown) => {
-      // Older releases lack the route.
-      if (toBzzzError(thrown).code === 'NOT_FOUND') return [];
-      throw thrown;
-    });
+    const all = await client.invoke('GET /v1/replacements');
     for (const view of all.filter(({ pending }) => pending))
       lines.add(`pending approval: ${commandText(view, await fetchMembers(context, client))}\n`);
   }

@@ -28,7 +28,7 @@ import {
 import { history } from './roster-history.ts';
 import { type RecoverOptions, recover } from './roster-recover.ts';
 
-function removedText(context: Context, { removed = [] }: RosterResponse): string {
+function removedText(context: Context, { removed }: RosterResponse): string {
   const rows = removed.map(({ peerId, name = '' }) => [context.id(peerId), name]);
   return rows.length === 0 ? '' : `\n${table(['REMOVED PEER', 'NAME'], rows, context.tableWidth)}`;
 }
@@ -76,7 +76,7 @@ async function roster(context: Context): Promise<void> {
     (r) => r.members.map(({ peerId }) => peerId),
   );
   const source = from === undefined ? '' : `${from} reports: `;
-  context.warn((document.pending ?? []).map((change) => source + pendingLine(change)));
+  context.warn(document.pending.map((change) => source + pendingLine(change)));
   for (const one of document.approvedInvitations ?? [])
     context.inform(visible(source + approvedInvitationLine(one)));
 }
@@ -136,7 +136,6 @@ async function changeVote(
 export function addRoster(program: Command, act: Act): void {
   const members = program
     .command('roster')
-    .alias('members')
     .description('List and manage the members of the cluster')
     .examples('bzzz roster')
     .action(act((context) => roster(context)));

@@ -4,10 +4,10 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
 import type { RecoveryListView } from '../../schemas/recovery-schemas.ts';
-import type { InitRequest, JoinResponse } from '../../schemas/schemas.ts';
+import type { InitRequest } from '../../schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin } from '../terminal/input.ts';
@@ -48,25 +48,6 @@ export async function readChoices(
       recovery: await readRecoveryListFile(recovery, context),
     }),
   };
-}
-
-/** @throws NOT_SUPPORTED if the daemon is too old for `--admin`. */
-export async function joinThrough(
-  daemon: ControlClient,
-  invitation: string,
-  choices: Choices,
-): Promise<JoinResponse> {
-  try {
-    return await daemon.invoke('POST /v1/setup/join', { json: { invitation, ...choices } });
-  } catch (thrown) {
-    // Release 0.5 rejects the body as a whole, because of the unknown field.
-    const { code, details } = toBzzzError(thrown);
-    if (!choices.admins || code !== 'BAD_REQUEST' || details.field !== '') throw thrown;
-    throw new BzzzError('NOT_SUPPORTED', 'the running daemon is too old for `bzzz join --admin`', {
-      why: 'it cannot check the cluster, so nothing was changed',
-      hint: 'upgrade and restart the daemon, then repeat the command',
-    });
-  }
 }
 
 /** Warns if this host has joined ahead of its turn. The skipped host would refuse the cluster. */

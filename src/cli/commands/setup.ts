@@ -106,7 +106,7 @@ async function usablePassphrase(context: Context): Promise<string | undefined> {
 const MAX_TEXT = 65_536;
 
 async function join(context: Context, given: string, options: ChoiceOptions): Promise<void> {
-  const { readChoices, joinThrough } = await setupChoices();
+  const { readChoices } = await setupChoices();
   const choices = await readChoices(context, options, given);
   const { admins, recovery } = choices;
   const text =
@@ -125,7 +125,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
       : ((await daemonToSetUp(context)) ?? (admins && (await ownDaemon(context))));
   const { running, ...joined } = await (daemon === undefined
     ? joinOffline(context, text, choices)
-    : joinThrough(daemon, text, choices));
+    : daemon.invoke('POST /v1/setup/join', { json: { invitation: text, ...choices } }));
   const isMember = running === 'member';
   context.result(
     joined,
@@ -361,7 +361,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
         'each host that gets this invitation can use all of it; prefer one invitation per host',
       ]);
   }
-  if (id !== undefined && Number(hosts) > 1) {
+  if (Number(hosts) > 1) {
     const same = (['hosts', 'role', 'ttl'] as const).flatMap((name) =>
       options[name] === undefined ? [] : `--${name} ${options[name]}`,
     );
@@ -369,8 +369,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
       `to approve all its hosts at once, run on another persistent host: sudo bzzz invite approve ${id} --from INVITER ${same.join(' ')}`,
     );
   }
-  if (id !== undefined)
-    context.inform(`to revoke the invitation, run: bzzz invite revoke ${id.slice(0, 16)}`);
+  context.inform(`to revoke the invitation, run: bzzz invite revoke ${id.slice(0, 16)}`);
 }
 
 async function listInvitations(context: Context): Promise<void> {

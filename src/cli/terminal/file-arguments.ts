@@ -35,7 +35,7 @@ export const addressArgument = async (client: ControlClient, text: string): Prom
  */
 export async function patternArgument(client: ControlClient, text: string): Promise<string> {
   if (!isPlainPath(text)) return expandHostName(client, text);
-  // As in release 0.3, a trailing slash does not exclude a file at the path itself.
+  // A trailing slash does not exclude a file at the path itself.
   return `${patternOfGlob(normalizePath(text).replace(/^\.$|\/$/, ''))}/**`;
 }
 

@@ -77,7 +77,7 @@ const FETCHED = new WeakMap<Context, readonly Named[]>();
 
 async function namedHosts(client: ControlClient): Promise<readonly Named[]> {
   if (client.login?.link.hardened) return (await import('./remote.ts')).confirmedNames(client);
-  const { members, removed = [] } = await client.invoke('GET /v1/roster');
+  const { members, removed } = await client.invoke('GET /v1/roster');
   return [...members, ...removed.map((host) => ({ ...host, isRemoved: true }))];
 }
 

@@ -78,15 +78,15 @@ export interface ClusterRoutes {
         voter: boolean;
         since: number;
       }[];
-      hardened?: boolean;
-      pending?: {
+      hardened: boolean;
+      pending: {
         change: 'admit' | 'remove' | 'promote' | 'demote' | 'harden';
         host?: { peerId: string; name?: string; formerName?: string };
         approvedBy: string[];
         waitingFor: string[];
         text: string;
         remedy: string;
-        command?: string;
+        command: string;
       }[];
       approvedPeers?: string[];
       approvedInvitations?: {
@@ -96,7 +96,7 @@ export interface ClusterRoutes {
         hostsLeft: number;
         expiresAt: string;
       }[];
-      removed?: { peerId: string; name?: string; formerName?: string }[];
+      removed: { peerId: string; name?: string; formerName?: string }[];
     };
   };
   'POST /v1/roster/promote': { body: { peer: string }; result: { epoch: number } };
@@ -188,7 +188,7 @@ export interface ClusterRoutes {
         waitingFor: string[];
         text: string;
         remedy: string;
-        command?: string;
+        command: string;
       };
       applicant?: { name?: string; role: Role };
       loss?: {
@@ -220,7 +220,7 @@ export interface ClusterRoutes {
         waitingFor: string[];
         text: string;
         remedy: string;
-        command?: string;
+        command: string;
       };
       applicant?: { name?: string; role: Role };
       loss?: {
@@ -249,7 +249,7 @@ export interface ClusterRoutes {
     result: {
       invitation: string;
       expiresAt: string;
-      id?: string;
+      id: string;
       hasRecoveryList?: true;
       hasAdmins?: true;
     };

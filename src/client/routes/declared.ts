@@ -60,7 +60,6 @@ export const DECLARED = {
   'POST /v1/owned-keys': ['joined', 'confirmed'],
   'GET /v1/keys/{name}': ['always', 'confirmed'],
   'GET /v1/keys/{name}/export': ['always', 'confirmed'],
-  'POST /v1/keys/{name}/share': ['if-unsent', 'one-host'],
   'POST /v1/keys/{name}/share/lend': ['if-unsent', 'one-host'],
   'POST /v1/keys/{name}/share/settle': ['if-unsent', 'one-host'],
   'POST /v1/keys/{name}/share-export': ['if-unsent', 'one-host'],

@@ -46,10 +46,6 @@ export interface KeysRoutes {
     };
     result: { format: ExportFormat; text: string };
   };
-  'POST /v1/keys/{name}/share': {
-    path: { name: string };
-    result: { format: 'zf-json'; text: string };
-  };
   'POST /v1/keys/{name}/share/lend': {
     path: { name: string };
     result: { format: 'zf-json'; text: string; receipt: string };

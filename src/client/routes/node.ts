@@ -28,7 +28,7 @@ export interface NodeRoutes {
           peerId: string;
           cluster: string;
           clusterId: string;
-          hardened?: boolean;
+          hardened: boolean;
           role: Role | null;
           learner?: { done: number; total: number };
           ready: boolean;
@@ -66,7 +66,7 @@ export interface NodeRoutes {
           components: ComponentHealth[];
           steps?: { hosts: string[]; text: string; command: string | null }[];
           warnings: string[];
-          warningDetails?: {
+          warningDetails: {
             id: string;
             severity: 'error' | 'warning' | 'note';
             text: string;
@@ -80,7 +80,6 @@ export interface NodeRoutes {
           peerId: null;
           cluster: null;
           clusterId: null;
-          hardened?: boolean;
           role: Role | null;
           learner?: { done: number; total: number };
           ready: boolean;
@@ -118,7 +117,7 @@ export interface NodeRoutes {
           components: ComponentHealth[];
           steps?: { hosts: string[]; text: string; command: string | null }[];
           warnings: string[];
-          warningDetails?: {
+          warningDetails: {
             id: string;
             severity: 'error' | 'warning' | 'note';
             text: string;
@@ -139,7 +138,7 @@ export interface NodeRoutes {
       caller?: { name: string; isOwner: boolean };
       keys: {
         total: number;
-        decrypting?: number;
+        decrypting: number;
         cannot: number;
         found: number;
         rows: {
@@ -147,7 +146,7 @@ export interface NodeRoutes {
           keyId: string;
           decrypts?: true;
           unverified?: true;
-          suite?: string;
+          suite: string;
           policy?: string;
           guard?: { approvals: number };
           ca?: 'x509' | 'ssh';
@@ -173,7 +172,7 @@ export interface NodeRoutes {
         details?: { name: string; values: string[] }[];
         needs: number | null;
       }[];
-      userRequests?: number;
+      userRequests: number;
       hosts: {
         peerId: string;
         name: string;
@@ -188,24 +187,24 @@ export interface NodeRoutes {
         lastSeen: string | null;
         neededFor: { count: number; names: string[] };
       }[];
-      removedHosts?: { peerId: string; name: string }[];
+      removedHosts: { peerId: string; name: string }[];
       leader: { peerId: string; term: number; since: string } | null;
       warnings: {
-        id?: string;
-        severity?: 'error' | 'warning' | 'note';
+        id: string;
+        severity: 'error' | 'warning' | 'note';
         text: string;
         command: string | null;
       }[];
-      steps?: {
-        id?: string;
-        severity?: 'error' | 'warning' | 'note';
+      steps: {
+        id: string;
+        severity: 'error' | 'warning' | 'note';
         text: string;
         command: string | null;
       }[];
-      memberChanges?: {
+      memberChanges: {
         text: string;
         command: string | null;
-        details?: {
+        details: {
           change: 'admit' | 'remove' | 'promote' | 'demote' | 'harden';
           host?: { peerId: string; name?: string; role?: string };
           isMisled: boolean;
@@ -690,13 +689,7 @@ export interface NodeRoutes {
   };
   'POST /v1/channels/publish': {
     body: { channel: string; message: string };
-    result: {
-      channel: string;
-      recipients: string[];
-      unsupported: string[];
-      unreachable: string[];
-      warnings: string[];
-    };
+    result: { channel: string; recipients: string[]; unreachable: string[]; warnings: string[] };
   };
   'GET /v1/backends': { result: BackendState[] };
   'POST /v1/backends/rollback': { body: { component?: string }; result: BackendState };
@@ -794,7 +787,7 @@ export interface NodeRoutes {
       host: string;
       clusterId: string;
       clusterName: string;
-      hardened?: boolean;
+      hardened: boolean;
       checksOrigin?: boolean;
       removed?: string[];
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];
@@ -817,7 +810,7 @@ export interface NodeRoutes {
       host: string;
       clusterId: string;
       clusterName: string;
-      hardened?: boolean;
+      hardened: boolean;
       checksOrigin?: boolean;
       removed?: string[];
       hosts: { peerId: string; name: string; pin: string; endpoints: string[]; observer?: true }[];

@@ -122,7 +122,7 @@ export interface RecordsRoutes {
       refusals?: {
         peerId: string;
         kind: 'records' | 'small' | 'large';
-        reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+        reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk';
       }[];
     };
   };
@@ -136,7 +136,7 @@ export interface RecordsRoutes {
       kept: { pin: string; addresses: string[] }[];
       erased: string[];
       pending: string[];
-      old: string[];
+      old?: string[];
     };
   };
   'GET /v1/records/contents': {
@@ -159,7 +159,7 @@ export interface RecordsRoutes {
         refusals: {
           peerId: string;
           kind: 'records' | 'small' | 'large';
-          reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+          reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk';
         }[];
         files: { address: string; version: number }[];
       }[];
@@ -172,14 +172,7 @@ export interface RecordsRoutes {
   };
   'POST /v1/records/rm': {
     body: { content: string };
-    result: {
-      pin: string;
-      gone: string[];
-      kept: string[];
-      old: string[];
-      away: string[];
-      held: string[];
-    };
+    result: { pin: string; gone: string[]; kept: string[]; away: string[]; held: string[] };
   };
   'GET /v1/records/navigate': {
     query: {
@@ -210,7 +203,7 @@ export interface RecordsRoutes {
       refusals?: {
         peerId: string;
         kind: 'records' | 'small' | 'large';
-        reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+        reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk';
       }[];
     };
   };

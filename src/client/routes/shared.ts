@@ -120,14 +120,7 @@ export type Key = {
     spare: number;
     holders: {
       peerId: string;
-      share:
-        | 'verified'
-        | 'missing'
-        | 'damaged'
-        | 'outdated'
-        | 'unverifiable'
-        | 'unconfirmed'
-        | 'unknown';
+      share: 'verified' | 'missing' | 'damaged' | 'outdated' | 'unconfirmed' | 'unknown';
       checkedAt?: string;
       problem?: 'removed' | 'offline' | 'conflict' | 'no share' | 'stopped';
     }[];
@@ -461,7 +454,7 @@ export type WriteResult = {
   refusals?: {
     peerId: string;
     kind: 'records' | 'small' | 'large';
-    reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+    reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk';
   }[];
   merged?: Version[];
 };

@@ -16,8 +16,6 @@ export interface UnpinResult {
   readonly gone: readonly PeerId[];
   /** Members that keep it because another member stored it as well. */
   readonly kept: readonly PeerId[];
-  /** Always empty. The API keeps the field for existing clients. */
-  readonly old: readonly PeerId[];
   /** Unreachable members that probably have it. They delete it when they return. */
   readonly away: readonly PeerId[];
   /**
@@ -52,7 +50,7 @@ export async function notifyMembers(
   deps: NotifyDeps,
   signal: AbortSignal,
 ): Promise<UnpinResult> {
-  const out = { gone: [], kept: [], old: [], away: [], held: [] } as {
+  const out = { gone: [], kept: [], away: [], held: [] } as {
     [K in keyof UnpinResult]: PeerId[];
   };
   const notify = async (peer: PeerId): Promise<keyof UnpinResult | undefined> => {

@@ -18,8 +18,8 @@ const MAX_DIGITS = 30;
 
 const ether = (wei: Fields[string] | undefined): string => formatAmount(BigInt(String(wei)));
 
-/** The summary without token details. Policy programs receive this text, so keep its wording. */
-export function plainSummary({ form, fields }: Parsed): string {
+/** The summary without token details. */
+function plainSummary({ form, fields }: Parsed): string {
   const { type, chain, contract, to, call, value, fee } = fields;
   if (form === 'eth-typed') {
     const where = `${contract ?? 'any contract'} on ${chain === null ? 'any chain' : `chain ${chain}`}`;

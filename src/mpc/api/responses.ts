@@ -145,16 +145,7 @@ const redundancy = z.strictObject({
   holders: z.array(
     z.strictObject({
       peerId,
-      share: z.enum([
-        'verified',
-        'missing',
-        'damaged',
-        'outdated',
-        // Only daemons of 0.4 report this, for a holder that runs 0.3.
-        'unverifiable',
-        'unconfirmed',
-        'unknown',
-      ]),
+      share: z.enum(['verified', 'missing', 'damaged', 'outdated', 'unconfirmed', 'unknown']),
       checkedAt: time.optional(),
       problem: z.enum(HOLDER_PROBLEMS).optional(),
     }),

@@ -54,7 +54,7 @@ export class Conflicts {
 
   /** Replaces the peer's earlier report. Emits `key.conflict` once per key and configuration. */
   record(entry: KeyEntry, report: Report): void {
-    const { keyId, name, epoch } = entry.key;
+    const { keyId, name } = entry.key;
     const { peer } = report;
     if (!isConflict(entry, report)) {
       this.clear(keyId, peer);
@@ -78,15 +78,6 @@ export class Conflicts {
       from: peer,
       configHash: entry.configHash,
       peerHash: report.configHash,
-    });
-    // Version 0.2 used this event name, and existing programs may still listen for it.
-    const peerEpoch = report.history === undefined ? epoch : epochOf(currentLink(report.history));
-    emit('key.contested', {
-      sessionId: report.configHash,
-      keyId,
-      name,
-      epoch: peerEpoch,
-      from: peer,
     });
   }
 

@@ -19,7 +19,6 @@ import type { EcdsaHash, RequestSummary } from '../../formats/types.ts';
 import { optionFields } from '../signing-options.ts';
 import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import type { SigningRequest } from './request.ts';
-import { stableSummary } from './stable-summary.ts';
 
 /** The JSON line that the program reads from stdin. The field names are a public interface. */
 export interface PolicyInput {
@@ -71,7 +70,7 @@ function policyInput(
     messageSize: message.length,
     message: isShort ? toHex(message) : null,
     ...optionFields(options),
-    what: { ...what, text: stableSummary(what) },
+    what,
     ...(meta === undefined ? {} : { meta }),
   };
 }

@@ -8,7 +8,6 @@ export const SHARE_CONDITIONS = {
   missing: 'missing',
   damaged: 'damaged',
   outdated: 'outdated',
-  unverifiable: 'not verifiable (version 0.3)',
   unconfirmed: 'restored, not confirmed yet',
   unknown: 'not checked yet',
 } as const;

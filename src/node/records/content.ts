@@ -113,7 +113,6 @@ export async function removeContent(
 
 const MAX_NAMED_FILES = 5;
 
-/** The code is that of release 0.3, which looked only for large content. */
 function smallContentError(pin: string, addresses: readonly string[]): BzzzError {
   const files = addresses.map((at) => pathOfAddress(at) ?? at);
   const owners = files.join(', ') || 'a file';

@@ -56,7 +56,7 @@ const subjectOf = ({ change }: MemberChange): string => `${change.kind} ${peerOf
 export function describeMemberChanges(
   facts: MemberChanges,
   keys: readonly Key[],
-): NonNullable<OverviewResponse['memberChanges']> {
+): OverviewResponse['memberChanges'] {
   const { self, nameOf, members } = facts;
   // Every repeated request reorders the input, which would move the cards under the pointer.
   const sorted = facts.changes.toSorted((a, b) => compareText(subjectOf(a), subjectOf(b)));

@@ -40,10 +40,12 @@ const look = (more: Partial<OverviewInput> = {}) =>
     wallMs: Date.UTC(2026, 0, 1),
     unready: [],
     uptimeMs: 60_000,
+    userRequests: 0,
     working: new Set(HOSTS),
     roster: {
       cluster: 'lab',
       members: HOSTS.map((id) => ({ peerId: id, name: id, role: 'persistent', voter: true })),
+      removed: [],
     } as unknown as RosterResponse,
     peers: [peer('cellar'), peer('shed')],
     silentMs: () => 1_000,

@@ -97,7 +97,6 @@ async function parentOf(
 ): Promise<Version | undefined> {
   if (child.version === 1) return undefined;
   const { entry } = await findVersion(client, address, '--to', `${child.version - 1}`);
-  // Daemons before 0.3 do not report parents.
   const [parent] = child.parents ?? [];
   if (parent === undefined) return entry;
   // If the parent was a retried write, the history may list it under another number.

@@ -234,7 +234,7 @@ function emptyIfDropped(thrown: unknown): Merged {
 async function edit(context: Context, file: string, flags: WriteFlags): Promise<void> {
   const client = await writingClient(context, flags);
   const given = await withFileArgument(client, file, async (address) => address);
-  // Release 0.3 creates a file at the path of a directory, so that is not an error.
+  // Like `put`, this only warns about a file at the path of a directory.
   const directory = isPlainPath(file) ? await onlyDirectory(client, file) : undefined;
   if (directory !== undefined && !context.quiet) {
     context.warn([

@@ -21,7 +21,7 @@ const fetchFiles = (client: ControlClient, hosts: readonly string[]) =>
 /** @param hosts lists the files that depend on these hosts, instead of those without a reader. */
 export async function listUnreadable(context: Context, hosts: readonly string[]): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const { members, removed = [] } = await client.invoke('GET /v1/roster');
+  const { members, removed } = await client.invoke('GET /v1/roster');
   const peers = hosts.map((host) => resolveCurrentOrFormer(members, removed, host));
   const { count, files, complete } = await fetchFiles(client, peers);
   const nameOf = await namesOrIds(context, client);
@@ -50,7 +50,7 @@ export async function lostFilesText(
   try {
     const { count, complete } = await fetchFiles(client, peers);
     if (count === 0 && complete) return '';
-    const { members, removed = [] } = await client.invoke('GET /v1/roster');
+    const { members, removed } = await client.invoke('GET /v1/roster');
     const names = peers.map((peer) => visible(shortNameOf([...members, ...removed], peer)));
     const list = `\`bzzz ls --only-for ${names.join()}\``;
     if (count === 0)

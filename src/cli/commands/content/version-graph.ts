@@ -59,8 +59,8 @@ export class VersionGraph {
 
   #parents({ version, parents }: Node): readonly Node[] {
     if (parents !== undefined) return parents.flatMap((id) => this.#byId.get(id) ?? []);
-    // Daemons before 0.3 do not report parents. A version without siblings is an ancestor of all
-    // versions with higher numbers.
+    // The history lacks this head. A version without siblings is an ancestor of all versions with
+    // higher numbers.
     const ancestor = this.#history.findLast((entry) => isForkPoint(entry, version));
     return ancestor === undefined ? [] : [ancestor];
   }

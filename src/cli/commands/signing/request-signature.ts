@@ -26,16 +26,6 @@ export const GRACE_MS = 10_000;
 /** How long a person at a terminal waits for approval, unless `--timeout` is given. */
 export const TERMINAL_APPROVAL_MS = 3_600_000;
 
-/** The assumed transfer rate between hosts, for daemons before 0.6, which send no heartbeat. */
-const SLOW_BYTES_PER_MS = 500;
-
-/**
- * Returns the extra time in ms for sending a message above 1 MiB to the hosts that hold the key's
- * shares.
- */
-const transferMs = ({ length }: Uint8Array): number =>
-  length > LIMITS.signMessageBytes ? Math.ceil(length / SLOW_BYTES_PER_MS) : 0;
-
 /** The key and options of a signing request. */
 export interface SignRequest extends OptionFields {
   readonly key: string;
@@ -109,12 +99,12 @@ export async function requestSignature(
           ...(file === undefined ? {} : { share: await readShare(client, file) }),
         };
   const request = retryAcrossRestarts(context, waitMs, (server) => {
-    const timeoutMs =
-      transferMs(octets) + (server === undefined ? times.client : server + GRACE_MS);
+    const timeoutMs = server === undefined ? times.client : server + GRACE_MS;
     const call = body
       ? { json: { ...body, meta, hash, path, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
-    const heartbeat = transferMs(octets) > 0 && { onProgress() {} };
+    // Sending a large message to the holders takes time. The daemon's heartbeat extends the timeout.
+    const heartbeat = octets.length > LIMITS.signMessageBytes && { onProgress() {} };
     return client.invoke('POST /v1/sign', { ...call, ...heartbeat, headers, timeoutMs });
   });
   return whileApproving(context, client, { key, message: octets }, request);

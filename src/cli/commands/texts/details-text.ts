@@ -25,7 +25,7 @@ export const fetchReview = (client: ControlClient, id: string): Promise<ReviewRe
 
 /**
  * Returns the details of a signing request, or a warning if they are unavailable. That happens if
- * the token lacks the `approve` scope, the session has just ended, or the daemon is too old.
+ * the token lacks the `approve` scope, or the session has just ended.
  */
 export async function fetchDetails(client: ControlClient, id: string): Promise<readonly Detail[]> {
   try {

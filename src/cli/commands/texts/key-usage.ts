@@ -16,7 +16,7 @@ export type Usage = KeyUsageResponse | { readonly details: readonly Detail[] };
 
 /**
  * If there is no report, the result has only details that say so. A compromised key must be
- * retirable even if the daemon is too old or too slow for the report.
+ * retirable even if the daemon is too slow for the report.
  */
 export async function fetchUsage(client: ControlClient, key: KeyView): Promise<Usage> {
   try {

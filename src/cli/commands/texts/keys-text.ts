@@ -213,7 +213,6 @@ export const keyText = (
     ['status', `${statusText(k, names)}${k.imported ? ', imported' : ''}`],
     ...statusRows(k, names),
     ...(k.existedInFull ? [['origin', FULL_KEY_ORIGIN] as const] : []),
-    // An older daemon that is still running after an upgrade does not report this.
     ...(k.validity === undefined ? [] : [['shares', k.validity] as const]),
     ...(k.changes ?? []).map(({ sessionId }) => ['pending', changeHint(sessionId)] as const),
     ...noticeRows(k, nameLookup([...names.values()], context.full)),

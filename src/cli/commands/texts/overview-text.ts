@@ -174,7 +174,7 @@ function shortened(lines: readonly string[], rows: number, command: string): rea
 
 function sectionsOf(overview: TopView, decoded: Decoded, width: number, columns: number): Sections {
   const { cluster, keys, hosts, leader, warnings, signatures } = overview;
-  const removed = (overview.removedHosts ?? []).map((host) => ({ ...host, isRemoved: true }));
+  const removed = overview.removedHosts.map((host) => ({ ...host, isRemoved: true }));
   const nameOf = nameLookup([...hosts, ...removed]);
   const since = (time: string): string =>
     durationText(Math.max(0, Date.parse(overview.at) - Date.parse(time)));
@@ -204,7 +204,7 @@ function sectionsOf(overview: TopView, decoded: Decoded, width: number, columns:
       outcome === 'ok' ? 'signed' : (reason ?? outcome),
       what ?? '',
     ]);
-  const memberChanges = (overview.memberChanges ?? []).filter(({ details }) => !details?.isStep);
+  const memberChanges = overview.memberChanges.filter(({ details }) => !details.isStep);
   return {
     header: `${cluster}: ${counted(hosts.length, 'host')}, ${leads}, ${counted(keys.total, 'key')}`,
     warnings: [...notes, ...warnings, ...memberChanges].map(({ text, command }) => {
@@ -266,7 +266,7 @@ function approvable({ questions, userApprovals }: TopView, decoded: Decoded): re
 
 /** Counts the pending approvals that the caller cannot give, and names hosts that did not respond. */
 function otherApprovals(view: TopView, host: string): readonly string[] {
-  const { questions, userRequests = 0, userApprovals } = view;
+  const { questions, userRequests, userApprovals } = view;
   const waiting = (count: number, whom: string): readonly string[] =>
     count === 0 ? [] : [`${counted(count, 'request is', 'requests are')} waiting for ${whom}`];
   if (userApprovals === undefined) return waiting(userRequests, 'approval by users');
@@ -289,8 +289,6 @@ function keyTable(
     key.holders.map((holder) => nameOf(holder.peerId) + holderProblem(holder)).join(', '),
   ]);
   const head = ['KEY', 'STATUS', 'HOLDERS'];
-  // An older daemon reports no rules.
-  if (keys.every(({ policy }) => policy === undefined)) return linesOf(table(head, rows, width));
   const rules = ['RULES', ...keys.map(rulesSummary)];
   return linesOf(appendColumn(table(head, rows, width - RULES_COLUMNS), rules));
 }

@@ -59,7 +59,7 @@ export function summaryText(
       ...warningSentences(s).map((text) => ['warning', text] as const),
       ...withoutRemedies(s).flatMap(componentRow),
       ...approvalsRow(s.pendingApprovals),
-    ]) + remainingSteps(s);
+    ]) + stepsText(s.steps);
   const facts = fields([
     ...nameRow(s, members),
     ['peer id', s.peerId],
@@ -67,7 +67,7 @@ export function summaryText(
     ['peers', `${s.peers} connected`],
     ['keys', s.keys],
     ['version', s.version],
-    ...versionsRow(s.versions ?? {}),
+    ...versionsRow(s.versions),
   ]);
   return `${verdict(s, problems !== '')}\n${problems}\n${facts}Add --full for details.\n`;
 }
@@ -99,8 +99,7 @@ export function lostText(
   s: StatusResponse | SetupStatusResponse,
   members: readonly Named[],
 ): string {
-  if (s.peerId === null || s.warningDetails === undefined || !s.steps?.length)
-    return summaryText(s, members);
+  if (s.peerId === null || !s.steps?.length) return summaryText(s, members);
   const warnings = fields(warningSentences(s).map((text) => ['warning', text] as const));
   return `${stepsText(s.steps).trimStart()}\n${warnings}Add --full for the status of this host.\n`;
 }
@@ -119,30 +118,24 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['peers', s.peers],
     ['keys', s.keys],
     ...backupRow(s),
-    ...(s.backup?.snapshotAt === undefined
+    ...(s.backup.snapshotAt === undefined
       ? []
       : [['snapshot', s.backup.snapshotAt ?? 'none'] as const]),
-    ...(s.recordStoreUsed === undefined
-      ? []
-      : [['record store', `${Math.floor(100 * s.recordStoreUsed)} % full`] as const]),
-    ...storageRow(s.storage),
+    ['record store', `${Math.floor(100 * s.recordStoreUsed)} % full`],
+    ['files', `${sizeText(s.storage.used)} of ${sizeText(s.storage.capacity)}`],
     ['up', durationText(s.uptimeMs)],
     ['version', s.version],
-    ...versionsRow(s.versions ?? {}),
-    ...restRow(s.restBlockedBy ?? []),
+    ...versionsRow(s.versions),
+    ...restRow(s.restBlockedBy),
     ...approvalsRow(s.pendingApprovals),
     ...warningSentences(s).map((text) => ['warning', text] as const),
   ]) +
   (s.components.length === 0 ? '' : `\n${healthText(withoutRemedies(s))}`) +
-  remainingSteps(s);
-
-/** An older daemon's steps are already among its sentences. */
-const remainingSteps = ({ warningDetails, steps = [] }: StatusResponse): string =>
-  warningDetails === undefined ? '' : stepsText(steps);
+  stepsText(s.steps);
 
 function backupRow({ backup, components }: StatusResponse): readonly (readonly [string, string])[] {
-  // An older daemon reports no backup. A user without `read` gets neither it nor the components.
-  if (backup === undefined || (backup.createdAt === null && components.length === 0)) return [];
+  // A user without `read` gets neither the backup nor the components.
+  if (backup.createdAt === null && components.length === 0) return [];
   const isInSnapshot = Boolean(backup.snapshotAt) && backup.missing.length === 0;
   return [['backup', backup.createdAt ?? (isInSnapshot ? 'covered by snapshots' : 'none')]];
 }
@@ -161,7 +154,7 @@ function approvalsRow(counts: PendingCounts | undefined): readonly (readonly [st
 }
 
 /** Each command has a line of its own, so that it can be copied. */
-function stepsText(steps: readonly Step[]): string {
+function stepsText(steps: readonly Step[] = []): string {
   const items = steps.map((step, i) => {
     const command = step.command === null ? '' : `      ${visible(step.command)}\n`;
     return `${String(i + 1).padStart(2)}. ${visible(stepText(step))}\n${command}`;
@@ -169,15 +162,8 @@ function stepsText(steps: readonly Step[]): string {
   return items.length === 0 ? '' : `\nRemaining steps:\n${items.join('')}`;
 }
 
-/** An older daemon reports no storage. */
-const storageRow = (storage: StatusResponse['storage'] | undefined) =>
-  storage === undefined
-    ? []
-    : [['files', `${sizeText(storage.used)} of ${sizeText(storage.capacity)}`] as const];
-
-/** Prints a shared remedy once, and omits the steps. Release 0.5 sends only sentences. */
-function warningSentences({ warnings, warningDetails }: StatusResponse): readonly string[] {
-  if (warningDetails === undefined) return warnings;
+/** Prints a shared remedy once, and omits the steps. */
+function warningSentences({ warningDetails }: StatusResponse): readonly string[] {
   const shown = warningDetails.filter(({ id }) => id !== 'steps-remain');
   return [...Map.groupBy(shown, ({ remedy }) => remedy).values()].map((group) =>
     group.map((one, i) => (i === group.length - 1 ? sentenceOf(one) : one.text)).join('; '),
@@ -194,7 +180,7 @@ const NOT_A_MEMBER: ReadonlySet<string> = new Set<WarningId>([
 
 /** The roster's reason includes the remedy of such a warning, which is already above the table. */
 function withoutRemedies({ components, warningDetails }: StatusResponse): readonly Health[] {
-  const cause = warningDetails?.find(({ id }) => NOT_A_MEMBER.has(id));
+  const cause = warningDetails.find(({ id }) => NOT_A_MEMBER.has(id));
   if (cause === undefined) return components;
   return components.map((one) =>
     one.component === 'roster' && one.status !== 'healthy' ? { ...one, reason: cause.text } : one,

@@ -167,7 +167,7 @@ async function accessWithAllHosts(context: Context): Promise<AccessResponse> {
         return true;
     }
     // Before the hardening, owners install the list one host at a time, so waiting would not help.
-    const { hardened, removed = [] } = await client.invoke('GET /v1/roster');
+    const { hardened, removed } = await client.invoke('GET /v1/roster');
     return isMember(access) ? !hardened : removed.some(({ peerId }) => peerId === access.host);
   };
   const end = performance.now() + Math.min(LINK_WAIT.ms, context.timeoutMs ?? LINK_WAIT.ms);

@@ -7,7 +7,6 @@ import { newRuleTexts } from '../../../../src/mpc/policy/formats/new-rules.ts';
 import { parseRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../../src/mpc/policy/formats/rules.ts';
 import { ruleWarnings, warningsField } from '../../../../src/mpc/policy/formats/warnings.ts';
-import { stableSummary } from '../../../../src/mpc/policy/stable-summary.ts';
 import { changeDetails } from '../../../../src/mpc/review/change.ts';
 
 const rulesOf = (text: string) => parseRules(text.split(' '));
@@ -128,5 +127,4 @@ it('tells the approvers of a change that a rule allows every path', () => {
 it('shows approvers both dates of a period that ends before it starts', () => {
   const parsed = token({ iat: 1_800_000_000, exp: 0 });
   expect(parsed.text).toBe('token, 2027-01-15 08:00 to 1970-01-01 00:00 UTC');
-  expect(stableSummary(parsed)).toBe('token, never valid');
 });
