@@ -13,10 +13,11 @@
  * record of learners. The leader waits for hosts to sync only to keep the data available.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { memoizeWeak } from '../base/memoize.ts';
 import type { Chain } from './chain.ts';
-import { majority } from './entry.ts';
+import { hasMajority, tally } from './tally.ts';
 
 /** The members acknowledge quorum writes, and the voters decide conditional writes. */
 export const GROUPS = ['members', 'voters'] as const;
@@ -83,7 +84,7 @@ export const isLearner = (roster: Configurations, host: PeerId, synced: Synced):
 export const overlapsMajorities = (
   group: readonly PeerId[],
   hosts: Pick<ReadonlySet<PeerId>, 'has'>,
-): boolean => group.filter((host) => !hosts.has(host)).length < majority(group.length);
+): boolean => tally(group, (host) => !hosts.has(host)) === 'lost';
 
 export const isAhead = (roster: Configurations, status: SyncStatus): boolean =>
   status.epoch > epochOf(roster);
@@ -98,19 +99,15 @@ export const notAhead = (roster: Configurations, responders: Responders): Respon
 
 /** Whether the responders together have every write that the group has acknowledged. */
 export const isReadQuorum = (roster: Configurations, group: Group, hosts: Responders): boolean =>
-  hasMajority(roster, group, hosts) && coversEpochs(roster, group, hosts, roster.length);
+  hasMajority(currentOf(roster)[group], hosts) && coversEpochs(roster, group, hosts, roster.length);
 
 /**
  * Whether every later read quorum will include a write that the responders have stored. The earlier
  * epochs matter for a reader whose roster is out of date.
  */
 export const isWriteQuorum = (roster: Configurations, group: Group, hosts: Responders): boolean =>
-  hasMajority(roster, group, hosts) && coversEpochs(roster, group, hosts, epochOf(roster));
-
-function hasMajority(roster: Configurations, group: Group, responders: Responders): boolean {
-  const hosts = currentOf(roster)[group];
-  return hosts.filter((host) => responders.has(host)).length >= majority(hosts.length);
-}
+  hasMajority(currentOf(roster)[group], hosts) &&
+  coversEpochs(roster, group, hosts, epochOf(roster));
 
 /**
  * Whether the responders have every write that the group acknowledged before epoch `end`, unless it

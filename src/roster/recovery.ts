@@ -18,13 +18,14 @@ import { pause } from '../base/pause.ts';
 import type { Cancel, Direct, Env, Signer } from '../base/ports.ts';
 import { type Chain, hashAt } from './chain.ts';
 import { endorsersOf } from './endorsement.ts';
-import { assembleEntry, type EntryBody, majority, openSignature, signBody } from './entry.ts';
+import { assembleEntry, type EntryBody, openSignature, signBody } from './entry.ts';
 import { ExclusionRecorder } from './exclusion-recorder.ts';
 import { recoverCommand } from './recover-command.ts';
 import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
 import { recoverRpc } from './recovery-wire.ts';
 import type { RollbackRequest } from './rollback.ts';
 import type { RosterService } from './service.ts';
+import { hasMajority } from './tally.ts';
 
 export interface RecoveryDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: RosterService;
@@ -342,8 +343,7 @@ export class RecoveryService {
   #hasQuorum(): boolean {
     const { roster, direct } = this.#deps;
     const live = new Set([roster.self, ...direct.connected()]);
-    const { voters } = roster.view;
-    return voters.filter((voter) => live.has(voter)).length >= majority(voters.length);
+    return hasMajority(roster.view.voters, live);
   }
 }
 

@@ -4,12 +4,13 @@
  * current voters has stored it. Replication to the other voters continues in the background.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
-import { majority } from '../../roster/entry.ts';
+import { tally } from '../../roster/tally.ts';
 import type { Requester } from './calls.ts';
 import type { Snapshot } from './snapshot.ts';
 import { CHUNKS_PER_FRAME, jobRpc } from './wire.ts';
@@ -87,9 +88,9 @@ export class JobReplicator {
   }
 
   #isCommitted(version: number): boolean {
-    const voters = this.#deps.voters();
-    const have = voters.filter((peer) => (this.#progress.get(peer)?.version ?? -1) >= version);
-    return have.length >= majority(voters.length);
+    const hasVersion = (peer: PeerId): boolean =>
+      (this.#progress.get(peer)?.version ?? -1) >= version;
+    return tally(this.#deps.voters(), hasVersion) === 'won';
   }
 
   #settle(): void {

@@ -10,11 +10,13 @@
  * if a voter has signed it.
  * @module
  */
+
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
+import { hasMajority } from '../../roster/tally.ts';
 import type { Requester } from './calls.ts';
 import {
   compareVersions,
@@ -127,7 +129,7 @@ async function fetchManifests(
   const ask = async (peer: PeerId): Promise<void> => {
     const response = await fetchManifest(deps, peer, term, damaged);
     if (response !== undefined) manifests.set(peer, response.signed);
-    if (voters.filter((voter) => manifests.has(voter)).length >= majority(voters.length))
+    if (hasMajority(voters, manifests))
       cancel ??= stragglers?.clock.after(stragglers.waitMs, overdue.resolve);
   };
   await Promise.race([Promise.all(reachable.map(ask)), overdue.promise]).finally(() => cancel?.());

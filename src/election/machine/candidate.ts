@@ -129,7 +129,7 @@ export function onPreVoteReply(
   if (reply.term !== proposedTerm || !isVoter(step, from)) return;
   const granted = new Set(state.granted).add(from);
   step.state = { ...state, granted };
-  if (isMajority(step, granted.size)) startElection(step, state.trigger, state.attempts, false);
+  if (isMajority(step, granted)) startElection(step, state.trigger, state.attempts, false);
 }
 
 /**
@@ -243,7 +243,7 @@ export function recordVotes(step: StepContext, votes: readonly Uint8Array[]): vo
 }
 
 function leadIfElected(step: StepContext, candidacy: Candidate): void {
-  if (isMajority(step, candidacy.votes.size)) becomeLeader(step, candidacy);
+  if (isMajority(step, candidacy.votes)) becomeLeader(step, candidacy);
 }
 
 /** Returns the reason why a vote is invalid for this candidacy, or undefined if it is valid. */

@@ -22,11 +22,13 @@
  * | passes all checks                            | a signature, after persisting the entry     |
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { type EntryBody, majority } from '../../roster/entry.ts';
+import type { EntryBody } from '../../roster/entry.ts';
+import { tally } from '../../roster/tally.ts';
 import { brokenRule, hasAccepted, nextEpoch } from './rules.ts';
 import {
   ignore,
@@ -174,10 +176,9 @@ export function resendProposal(step: StepContext, state: Leader): void {
 /** Whether a majority of the voters has acknowledged the leader's epoch in the current term. */
 function isEpochCommitted({ context }: StepContext, state: Leader): boolean {
   const { roster, self } = context;
-  const upToDate = roster.voters.filter(
-    (voter) => voter === self || (state.acks.get(voter)?.epoch ?? -1) >= roster.epoch,
-  );
-  return upToDate.length >= majority(roster.voters.length);
+  const isUpToDate = (voter: PeerId): boolean =>
+    voter === self || (state.acks.get(voter)?.epoch ?? -1) >= roster.epoch;
+  return tally(roster.voters, isUpToDate) === 'won';
 }
 
 function startProposal(
@@ -205,7 +206,7 @@ function startProposal(
 /** Records the collected signatures, and appends the entry once a majority has signed. */
 function recordSignatures(step: StepContext, state: Leader, round: PendingProposal): void {
   const { body, signatures } = round;
-  const certified = isMajority(step, signatures.size);
+  const certified = isMajority(step, signatures);
   step.state = { ...state, proposal: { ...round, certified } };
   if (!certified) return;
   const { crypto } = step.context;

@@ -4,10 +4,11 @@
  * the step is a pure function to its caller.
  * @module
  */
+
 import { backoff } from '../../base/backoff.ts';
 import type { Millis, PeerId, Term } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { majority } from '../../roster/entry.ts';
+import { hasMajority } from '../../roster/tally.ts';
 import type {
   ElectionContext,
   ElectionEffect,
@@ -69,9 +70,11 @@ export const isVoter = ({ context }: StepContext, peer: PeerId = context.self): 
 export const isOnlyVoter = ({ context: { roster, self } }: StepContext): boolean =>
   roster.voters.length === 1 && roster.voters[0] === self;
 
-/** Whether `count` voters are a majority. */
-export const isMajority = ({ context }: StepContext, count: number): boolean =>
-  count >= majority(context.roster.voters.length);
+/** Whether `hosts` include a majority of the voters. */
+export const isMajority = (
+  { context }: StepContext,
+  hosts: Pick<ReadonlySet<PeerId>, 'has'>,
+): boolean => hasMajority(context.roster.voters, hosts);
 
 /**
  * Returns this node's zero-based position in the order in which voters campaign, not counting the

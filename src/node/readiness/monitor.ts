@@ -8,15 +8,14 @@
  * @module
  */
 
-import type { PeerId } from '../../base/brands.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import type { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Env } from '../../base/ports.ts';
 import type { DiskProblem } from '../../net/announcement.ts';
 import type { Network } from '../../net/network.ts';
 import type { PeerStatus } from '../../net/peer-status.ts';
-import { majority } from '../../roster/entry.ts';
 import type { RosterService } from '../../roster/service.ts';
+import { hasMajority } from '../../roster/tally.ts';
 import { DiskProbe } from '../../storage/disk-probe.ts';
 import type { Store } from '../../storage/store.ts';
 import { descriptorShortage } from '../../system/open-files.ts';
@@ -143,10 +142,13 @@ export class ReadinessMonitor {
   #isRedundant(peers: readonly PeerStatus[]): boolean {
     const { members, voters } = this.#deps.roster.view;
     const healthy = new Set(peers.filter(isHealthy).map(({ peerId }) => peerId));
-    const hasMajority = (hosts: readonly PeerId[]): boolean =>
-      hosts.filter((host) => healthy.has(host)).length >= majority(hosts.length);
     const parties = [...members.values()].filter(({ role }) => role === 'persistent');
-    return hasMajority(parties.map(({ peerId }) => peerId)) && hasMajority(voters);
+    return (
+      hasMajority(
+        parties.map(({ peerId }) => peerId),
+        healthy,
+      ) && hasMajority(voters, healthy)
+    );
   }
 
   #links(peers: readonly PeerStatus[]): Omit<Links, 'isolatedMs'> {

@@ -28,6 +28,7 @@ import { meets, outcomeOf, quorumSizes } from '../../dht/quorum.ts';
 import { type Refusal, refusalsField, type WriteOutcome } from '../../dht/refusal.ts';
 import type { Acknowledgement } from '../../dht/store.ts';
 import { majority } from '../../roster/entry.ts';
+import { hasMajority } from '../../roster/tally.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
 import { type Conditions, requireConditions } from './conditional/conditions.ts';
@@ -416,14 +417,13 @@ export class VersionWriter {
     const { exchange, signer, clock, members, peerSpace } = this.#deps;
     const holders = new Set([signer.peerId]);
     const quorum = exchange.beginWrite();
-    const votes: PeerId[] = [];
+    const confirmed = new Set<PeerId>();
     const refused: Refusal[] = [];
     const needs = needsOf(content);
     peerSpace?.charge(needs);
-    if (voters !== undefined && (await exchange.reservations.confirms(version, voters))) {
-      votes.push(signer.peerId);
-    }
-    const isWon = (): boolean => voters === undefined || votes.length >= majority(voters.length);
+    if (voters !== undefined && (await exchange.reservations.confirms(version, voters)))
+      confirmed.add(signer.peerId);
+    const isWon = (): boolean => voters === undefined || hasMajority(voters, confirmed);
     const enough = Promise.withResolvers<void>();
     const timer = new Timer(clock);
     const end = (ms: number): void => {
@@ -441,7 +441,7 @@ export class VersionWriter {
         holders.add(peer);
         quorum.add(peer, status);
       }
-      if (isConfirmed && voters?.includes(peer) && !votes.includes(peer)) votes.push(peer);
+      if (isConfirmed) confirmed.add(peer);
       onAnswer(peer);
     };
     const onRefusal = (refusal: Refusal): void => {
@@ -476,7 +476,7 @@ export class VersionWriter {
       version: version.seq,
     });
     if (voters !== undefined && !isWon())
-      throw await this.#unconfirmedError(version, votes, voters);
+      throw await this.#unconfirmedError(version, confirmed, voters);
     if (required === undefined || meets(outcome.ack, required))
       return { ...outcome, ...refusalsField(refusals) };
     throw new BzzzError(
@@ -493,11 +493,12 @@ export class VersionWriter {
   /** The error for a published version that no majority of the voters confirmed. */
   async #unconfirmedError(
     version: Version,
-    votes: readonly PeerId[],
+    confirmed: ReadonlySet<PeerId>,
     voters: readonly PeerId[],
   ): Promise<BzzzError> {
     const { at, seq, id, pin } = version;
-    const details = { version: seq, pin, held: votes.length, voters };
+    const held = voters.filter((voter) => confirmed.has(voter)).length;
+    const details = { version: seq, pin, held, voters };
     for await (const other of this.#deps.store.withNumber(at, seq)) {
       if (other.id === id || areDuplicates(other, version)) continue;
       return new BzzzError('CONFLICT', `version ${seq} of ${at} conflicts with another version`, {
@@ -508,7 +509,7 @@ export class VersionWriter {
     }
     const what = `version ${seq} of ${at} was written, but a conflicting write is still possible`;
     return new BzzzError('NO_QUORUM', what, {
-      why: `only ${votes.length} of ${voters.length} voters have confirmed the version`,
+      why: `only ${held} of ${voters.length} voters have confirmed the version`,
       hint: `repeat the request when more voters are online, and check \`bzzz history ${at}\` for conflicts`,
       details,
     });

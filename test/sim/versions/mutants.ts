@@ -38,8 +38,9 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: 'src/ucxl/versions/conditional/reservation-client.ts',
-        snippet: "if (counts.yes >= need) resolve('chosen');",
-        replacement: "if (counts.yes >= need - 1) resolve('chosen');",
+        snippet: "tally(voters, (voter) => answers.get(voter) === 'yes') === 'won'",
+        replacement:
+          "voters.filter((voter) => answers.get(voter) === 'yes').length >= majority(voters.length) - 1",
       },
     ],
     expects: ['A11'],

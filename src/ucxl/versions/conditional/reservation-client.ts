@@ -26,6 +26,7 @@ import {
   isReadQuorum,
   type SyncStatus,
 } from '../../../roster/quorums.ts';
+import { awaitVotes, hasMajority, tally } from '../../../roster/tally.ts';
 import type { Version } from '../store/version.ts';
 import {
   type AcceptAnswer,
@@ -148,7 +149,7 @@ export class ReservationClient {
     const roster = this.#deps.roster();
     const { voters } = currentOf(roster);
     // Without a reachable majority, the votes only explain the error, and should leave no ballots.
-    const canWin = this.#reachable(voters, isReplicated).length >= majority(voters.length);
+    const canWin = hasMajority(voters, new Set(this.#reachable(voters, isReplicated)));
     let request = {
       ...requestFor(version, voters),
       ...(canWin && round !== undefined && { round }),
@@ -214,7 +215,6 @@ export class ReservationClient {
     { voters, round, responses }: Granted,
   ): Promise<'chosen' | 'lost' | 'unknown'> {
     const { self, voter, direct, timeoutMs } = this.#deps;
-    const need = majority(voters.length);
     const hash = hashOfVoters(voters);
     const body = encodeAcceptRequest({ voters: hash, round, proposal: toWire(proposal) });
     const ask = async (peer: PeerId): Promise<AcceptAnswer> => {
@@ -224,20 +224,14 @@ export class ReservationClient {
       if (peer === self) return voter.accept(self, hash, { round, proposal });
       return decodeAcceptResponse(await direct.request(peer, TOPICS.accept, body, timeoutMs(peer)));
     };
-    const counts = { yes: 0, no: 0, other: 0 };
-    const { promise, resolve } = Promise.withResolvers<'chosen' | 'lost' | 'unknown'>();
-    const requests = voters
-      .filter((peer) => responses.has(peer))
-      .map(async (peer) => {
-        const answer = await ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
-        // A voter that failed may have stored the proposal, so `no` must never lead to `lost`.
-        counts[answer ?? 'no']++;
-        if (counts.yes >= need) resolve('chosen');
-        if (counts.other > voters.length - need) resolve('lost');
-        if (counts.no > voters.length - need) resolve('unknown');
-      });
-    void Promise.all(requests).then(() => resolve('unknown'));
-    return promise;
+    const askOrFail = (peer: PeerId): Promise<AcceptAnswer | undefined> =>
+      ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
+    const asked = voters.filter((peer) => responses.has(peer));
+    const answers = await awaitVotes(
+      new Map(asked.map((peer) => [peer, askOrFail(peer)])),
+      (votes, pending) => acceptOutcome(voters, votes, pending) !== undefined,
+    );
+    return acceptOutcome(voters, answers, new Set()) ?? 'unknown';
   }
 
   /**
@@ -284,47 +278,31 @@ export class ReservationClient {
     { isReplicated, signal, isLastTry }: ReserveOptions,
     agrees: (vote: Vote) => boolean,
   ): Promise<Poll> {
-    const votes = new Map<PeerId, Vote>();
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const queried = this.#toAsk(roster, isReplicated);
-    const need = majority(currentOf(roster).voters.length);
-    const pending = new Set(queried);
     const { speed, clock } = this.#deps;
+    const { voters } = currentOf(roster);
+    const queried = this.#toAsk(roster, isReplicated);
     const timer = new Timer(clock);
-    let isOver = false;
-    const check = (): void => {
-      if (isOver) return;
-      const yes = count(votes, agrees);
-      const isContested = count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
-      const canRetry = isContested && !isLastTry;
-      if (canRetry && !timer.isPending) timer.set(CONTESTED_WAIT_MS, resolve);
+    const { promise: interrupted, resolve } = Promise.withResolvers<void>();
+    const interrupt = (): void => resolve();
+    const isDecided = (votes: Votes, pending: ReadonlySet<PeerId>): boolean => {
+      if (signal?.aborted === true || isQuorum(roster, votes, agrees)) return true;
+      const canRetry = !isLastTry && count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
+      if (canRetry && !timer.isPending) timer.set(CONTESTED_WAIT_MS, interrupt);
       const awaited = [...pending].filter((voter) => !(canRetry && speed.isSlow(voter)));
-      const [next] = awaited;
+      const voteOf = (voter: PeerId): boolean | undefined => {
+        const vote = votes.get(voter);
+        return awaited.includes(voter) ? undefined : vote !== undefined && agrees(vote);
+      };
+      const isRefused = count(votes, agrees) < votes.size && tally(voters, voteOf) === 'lost';
       const first = queried.find((voter) => awaited.includes(voter) || votes.has(voter));
-      const isFirstKnown = next !== first || count(votes, isOther) > 0;
-      const isRefused = votes.size > yes && yes + awaited.length < need && isFirstKnown;
-      if (
-        isQuorum(roster, votes, agrees) ||
-        isRefused ||
-        awaited.length === 0 ||
-        signal?.aborted === true
-      )
-        resolve();
+      const isFirstKnown = awaited[0] !== first || count(votes, isOther) > 0;
+      return awaited.length === 0 || (isRefused && isFirstKnown);
     };
-    check();
     const responses = new Map(queried.map((voter) => [voter, this.#ask(voter, request)]));
-    for (const [voter, response] of responses) {
-      void response.then((vote) => {
-        pending.delete(voter);
-        if (vote !== undefined) votes.set(voter, vote);
-        check();
-      });
-    }
-    signal?.addEventListener('abort', check);
-    await promise;
-    isOver = true;
+    signal?.addEventListener('abort', interrupt);
+    const votes = await awaitVotes(responses, isDecided, interrupted);
     timer.clear();
-    signal?.removeEventListener('abort', check);
+    signal?.removeEventListener('abort', interrupt);
     return { votes, responses };
   }
 
@@ -360,6 +338,22 @@ export class ReservationClient {
   #failed(peer: PeerId, thrown: unknown): undefined {
     this.#deps.log.debug({ peer, error: errorText(thrown) }, 'failed to get a vote on a write');
   }
+}
+
+/** @returns undefined while it is worth waiting for the pending voters. */
+function acceptOutcome(
+  voters: readonly PeerId[],
+  answers: ReadonlyMap<PeerId, AcceptAnswer>,
+  pending: ReadonlySet<PeerId>,
+): 'chosen' | 'lost' | 'unknown' | undefined {
+  const isLost = (objects: (voter: PeerId) => boolean): boolean =>
+    tally(voters, (voter) => !objects(voter)) === 'lost';
+  if (tally(voters, (voter) => answers.get(voter) === 'yes') === 'won') return 'chosen';
+  if (isLost((voter) => answers.get(voter) === 'other')) return 'lost';
+  // A voter that failed may have stored the proposal, so `no` must never lead to `lost`.
+  const hasFailed = (voter: PeerId): boolean =>
+    !pending.has(voter) && (answers.get(voter) ?? 'no') === 'no';
+  return isLost(hasFailed) ? 'unknown' : undefined;
 }
 
 const isOther = ({ answer }: Vote): boolean => answer === 'other';
