@@ -191,7 +191,10 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     }),
     'GET /v1/ca/:key/lists': () => ({ newest: null, unmerged: [] }),
     'POST /v1/ca/:key/lists': () => ({ isNew: true, floor: '0' }),
-    'GET /v1/ca/:key': () => authority,
+    'GET /v1/ca/:key': ({ params: { key = '' } }: Call) => ({
+      ...authority,
+      chain: fake.caChain?.(key) ?? null,
+    }),
     'POST /v1/ca/:key/adopt': () => ({ ...authority, warnings: [] }),
     'POST /v1/ca/:key/chain': () => authority,
     'POST /v1/ca/:key/certificates': () => issued,

@@ -370,6 +370,8 @@ export interface FakeNode extends AddressServices, FakeParty {
   settingsEverywhere(): ResultOf<'GET /v1/config/diff'>;
   metrics(): readonly BackendMetrics[];
   metricsText(): Promise<string>;
+  /** A managed CA's stored certificates. */
+  caChain?: (keyId: string) => { pem: string } | undefined;
   shutdown(): void;
   readonly calls: [name: string, ...args: unknown[]][];
   status(): Promise<StatusResponse>;

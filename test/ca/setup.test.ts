@@ -119,9 +119,11 @@ describe('an adoption', () => {
 
   it('warns about a higher CRL number, and refuses a full list', () => {
     const list = read(crl('0a'));
-    expect(checkEarlierLists([list], now)).toEqual([]);
-    expect(checkEarlierLists([read(crl('0a', 1n << 100n))], now).join()).toContain('is higher');
+    expect(checkEarlierLists(ca.key, [list], now)).toEqual([]);
+    expect(checkEarlierLists(ca.key, [read(crl('0a', 1n << 100n))], now).join()).toContain(
+      'is higher',
+    );
     const entries = new Map(Array.from({ length: 20_000 }, (_, i) => [`${i}`, 0]));
-    expect(() => checkEarlierLists([{ ...list, entries }], now)).toThrow('20000 entries');
+    expect(() => checkEarlierLists(ca.key, [{ ...list, entries }], now)).toThrow('20000 entries');
   });
 });

@@ -128,14 +128,6 @@ describe('issue', () => {
     await fails(`${ISSUE} --san ca.lab`, 'reserved');
   });
 
-  it('accepts the options of an unmanaged key if it can honor them', async () => {
-    const { succeeds, fails, file } = await setUp();
-    writeFileSync(`${file}.crt`, ca.root());
-    const result = await succeeds(`${ISSUE} --days 2 --ca-cert FILE.crt`);
-    expect(daysOf(printed(result))).toBe(2);
-    await fails(`${ISSUE} --crl-url http://old.lab/`, '--crl-url cannot');
-  });
-
   it('ends with the CA certificate', async () => {
     const { succeeds, fails, hosts } = await setUp();
     serve(hosts, { root: ca.root(Date.now(), 5) });

@@ -1,5 +1,5 @@
 /** The client's side of revocation, against in-process hosts that run the real operations. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -14,12 +14,10 @@ import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList, nextListTime, readList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
 import { validityFrom } from '../../src/ca/x509/fields.ts';
-import { pemText } from '../../src/ca/x509/pem.ts';
-import { rootMessage } from '../../src/ca/x509/templates.ts';
-import {
-  type RevokeFlags,
-  revokeCommand,
-} from '../../src/cli/commands/certificates/revoke-managed.ts';
+import { commonName } from '../../src/ca/x509/names.ts';
+import { pemText, readSignedCertificate } from '../../src/ca/x509/pem.ts';
+import { leafMessage, rootMessage } from '../../src/ca/x509/templates.ts';
+import { type RevokeFlags, revokeCommand } from '../../src/cli/commands/certificates/revoke.ts';
 import { offboardUsers } from '../../src/cli/commands/certificates/revoke-targets.ts';
 import type { ControlClient } from '../../src/cli/terminal/client.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
@@ -83,7 +81,8 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, 
   });
   const serialOf = (message: Uint8Array) => ca.format.readLeaf(message)!.serial;
   return {
-    ...{ lab, ca, a, b, c, lies, client: hosts[0] },
+    ...{ lab, ca, a, b, c, lies, home, client: hosts[0] },
+    root: ca.signed(root),
     revoked: () => [...b.lists.newest!.entries.keys()],
     remove: (user: string) => offboardUsers(context, [user]),
     async revoke(flags: RevokeFlags, ...paths: string[]) {
@@ -191,6 +190,85 @@ describe('cert revoke', () => {
     });
   });
 
+  it.each<[string, (hex: string) => string]>([
+    ['decimal', (hex) => String(BigInt(`0x${hex}`))],
+    ['colons and a line break', (hex) => hex.replaceAll(/..\B/g, '$&:').replace(':', ':\n  ')],
+    ['the format of Windows', (hex) => `\u200e${hex.replaceAll(/../g, '$& ')}`],
+    ['0x and leading zeros', (hex) => `0x00${hex}`],
+    ['the output of OpenSSL', (hex) => `serial=${hex.toUpperCase()}`],
+  ])('revokes a serial number in %s', async (_, spell) => {
+    const { issue, revoke } = await setUp();
+    const serial = await issue('bob');
+    expect((await revoke({ serial: [spell(serial)] })).added).toEqual([serial]);
+  });
+
+  it('refuses a serial number that may not be the intended one', async () => {
+    const { issue, revoke, revoked, root } = await setUp();
+    const [bob, eve] = [await issue('bob'), await issue('eve')];
+    for (const [serial, error] of [
+      [`,${bob}`, { message: expect.stringContaining('for --serial') }],
+      [`${bob} ${eve}`, { hint: expect.stringContaining('with commas') }],
+      [String(2n ** 158n), { hint: expect.stringContaining('if the number is decimal') }],
+      [
+        toHex(readSignedCertificate(root)!.serial),
+        { message: expect.stringContaining('serial number of the CA certificate') },
+      ],
+    ] as const)
+      await expect(revoke({ serial: [serial] })).rejects.toMatchObject(error);
+    expect(revoked()).toEqual([]);
+    expect((await revoke({ serial: [bob, bob] })).warnings).toEqual([]);
+    expect((await revoke({ serial: [bob] })).warnings.join()).toContain('was already revoked');
+  });
+
+  it('revokes all certificates in a file, or none if the list cannot revoke one', async () => {
+    const { ca, root, revoke, revoked, file } = await setUp();
+    const revokeAll = (...all: Uint8Array[]) =>
+      revoke(
+        { ca: 'tls' },
+        file('all.crt', all.map((one) => pemText('certificate', one)).join('')),
+      );
+    const validity = validityFrom(Date.now() - 9 * DAY_MS, DAY_MS);
+    const [valid, expired] = [ca.signed(ca.leaf()), ca.signed(ca.leaf('old.lab', validity))];
+    const renamed = leafMessage(
+      { ...ca.key, ca: { ...ca.key.ca, subject: commonName('Next') } },
+      { ...readSignedCertificate(valid)!, names: [], purposes: ['client'] },
+    );
+    await expect(revokeAll(root)).rejects.toThrow('no certificate issued by');
+    await expect(revokeAll(valid, testCa().signed(ca.leaf()))).rejects.toThrow('did not issue');
+    await expect(revokeAll(valid, ca.signed(renamed))).rejects.toThrow('under another name');
+    expect(revoked()).toEqual([]);
+    expect(await revokeAll(valid, root, expired)).toMatchObject({
+      entries: 2,
+      warnings: [
+        expect.stringMatching(/CA certificate "CN=Lab CA" .* was not revoked/),
+        expect.stringContaining('already expired'),
+      ],
+    });
+  });
+
+  it('never starts a new file by accident', async () => {
+    const { revoke, home } = await setUp();
+    const crl = join(home, 'tls.crl');
+    await expect(revoke({ crl })).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(existsSync(crl)).toBe(false);
+    await revoke({ crl, create: true });
+    await expect(revoke({ crl, create: true })).rejects.toThrow('already exists');
+  });
+
+  it("keeps a file's encoding and other content, and rejects a modified list", async () => {
+    const { a, root, list, file, revoke } = await setUp();
+    const newest = () => Buffer.from(a.lists.newest!.encoded);
+    const crl = file('der.crl', list([]));
+    await revoke({ crl, serial: ['41:41:41:41:41'] });
+    expect(readFileSync(crl)).toEqual(newest());
+    writeFileSync(crl, readFileSync(crl, 'latin1').replace('AAAAA', 'AAAAB'), 'latin1');
+    await expect(revoke({ crl })).rejects.toThrow('is not a revocation list of CA tls');
+    const both = () => pemText('certificate', root) + pemText('revocation list', newest());
+    const shared = file('both.pem', both());
+    await revoke({ crl: shared, serial: ['0a'] });
+    expect(readFileSync(shared, 'utf8')).toBe(both());
+  });
+
   it('reads SSH serials as decimal, and an SSH list that Windows has saved', async () => {
     const { a, revoke, file } = await setUp('ssh');
     const text = Buffer.from(a.lists.newest!.encoded).toString();
@@ -207,7 +285,6 @@ describe('cert revoke', () => {
     const [bob, eve] = [await issue('bob'), await issue('eve', ['server']), await issue('max')];
     await expect(revoke({ name: ['bob.lab', 'typo.lab'] })).rejects.toThrow('--name typo.lab');
     await expect(revoke({ user: [''] })).rejects.toThrow('cannot be empty');
-    await expect(revoke({ user: ['bob'], reset: true })).rejects.toThrow('cannot discard');
     await expect(revoke({})).rejects.toThrow('nothing to revoke');
     expect(revoked()).toEqual([]);
     await revoke({ name: ['BOB.lab'], user: ['eve'] });
@@ -226,9 +303,7 @@ describe('cert revoke', () => {
     const { ca, a, list, file, revoke, revoked, claimSuccess } = await setUp();
     const crl = file('tls.crl', list(['0a'], Date.UTC(2020, 0)));
     claimSuccess(a.lists.newest!.encoded);
-    await expect(revoke({ crl, days: 30 })).rejects.toThrow('valid for 7 days');
-    await expect(revoke({ crl, caCert: 'none.crt' })).rejects.toThrow('none.crt not found');
-    await revoke({ crl, days: 7 });
+    await revoke({ crl });
     expect(revoked()).toEqual(['0a']);
     expect(readList(ca.format, readFileSync(crl))?.id).toBe(a.lists.newest?.id);
   });

@@ -1,6 +1,7 @@
 /**
  * `cert` and `sign --format jws` with input files from OpenSSL. The fake daemon signs with a whole
- * key, after checking the message against the key's rules as a holder does.
+ * key, after checking the message against the key's rules as a holder does. cert-revoke.test.ts has
+ * `cert revoke`.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -17,12 +18,15 @@ import { join } from 'node:path';
 import { decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
+import { adoptChain } from '../../src/ca/key/adoption.ts';
 import { parseSubject } from '../../src/ca/x509/names.ts';
+import { decodeCertificates, pemChain } from '../../src/ca/x509/pem.ts';
 import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/formats/der.ts';
 import { parseMessage } from '../../src/formats/parse-message.ts';
-import { type Certificate, EXTENSION, encodeCertificate } from '../../src/formats/x509-cert.ts';
-import { encodeSigned, publicKeyInfo, signatureAlgorithm } from '../../src/formats/x509-key.ts';
+import { EXTENSION } from '../../src/formats/x509-cert.ts';
+import { encodeSigned, publicKeyInfo } from '../../src/formats/x509-key.ts';
 import { encodeExtensions } from '../../src/formats/x509-parts.ts';
+import { type CaJson, caToJson } from '../../src/mpc/ca-json.ts';
 import { parseRules } from '../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../src/mpc/policy/formats/rules.ts';
 import { KEY, SIGNED } from '../api/fake-node.ts';
@@ -30,7 +34,6 @@ import { Harness } from '../api/harness.ts';
 import { lacks } from '../support/programs.ts';
 import { rustlsVerdict } from '../support/rustls.ts';
 import { signedFields } from '../support/sign-response.ts';
-import { FakeFileStore } from './fake-file-store.ts';
 import { inProcess, type Ran } from './harness.ts';
 
 function wholeKey(suite: 'ed25519' | 'ecdsa-p256', pkcs8Header: string) {
@@ -48,14 +51,16 @@ const KEYS = {
   ),
   ed: wholeKey('ed25519', '302e020100300506032b657004220420'),
 };
-const keyOf = (name: string) => (name === 'ed' ? KEYS.ed : KEYS.p256);
+const ED_ID = 'ed'.repeat(32);
+const nameOf = (key: string): string => (key === ED_ID ? 'ed' : key === KEY.keyId ? 'p256' : key);
+const keyOf = (key: string) => (nameOf(key) === 'ed' ? KEYS.ed : KEYS.p256);
+const RULES = ['x509:max=90d', 'x509:purpose=email,max=90d'];
 
 let h: Harness;
 let dir: string;
-let store: FakeFileStore;
+/** The managed CAs by name. Other keys are ordinary ones. */
+const cas = new Map<string, { ca: CaJson; pem?: string }>();
 let signatures = 0;
-/** Runs during the next signature. */
-let whileSigning: (() => unknown) | undefined;
 
 const path = (name: string): string => join(dir, name);
 const read = (name: string): string => readFileSync(path(name), 'latin1');
@@ -91,26 +96,6 @@ async function warnings(line: string, ...more: readonly string[]): Promise<strin
 const concat = (out: string, ...names: readonly string[]): void =>
   writeFileSync(path(out), names.map(read).join(''), 'latin1');
 
-const DAY_MS = 86_400_000;
-
-/** Signs a certificate with the CA's whole key, as the holders of any release might have. */
-function craft(name: string, fields: Partial<Certificate>): void {
-  const now = Math.floor(Date.now() / 1_000) * 1_000;
-  const certificate = {
-    serial: Uint8Array.of(1),
-    issuer: parseSubject('Lab'),
-    subject: parseSubject('wiki.lab'),
-    from: now - 9 * DAY_MS,
-    until: now + DAY_MS,
-    publicKey: publicKeyInfo(KEYS.ed),
-    extensions: [{ id: EXTENSION.basicConstraints, critical: true, value: der(TAG.sequence) }],
-    ...fields,
-  };
-  const body = encodeCertificate(certificate, signatureAlgorithm(KEYS.p256));
-  const signature = sign('sha256', body, { key: KEYS.p256.privateKey, dsaEncoding: 'ieee-p1363' });
-  writeFileSync(path(name), encodeSigned(KEYS.p256, body, signature));
-}
-
 function openssl(line: string): string {
   const { stdout, stderr } = spawnSync('openssl', line.split(' '), { cwd: dir, encoding: 'utf8' });
   return stdout + stderr;
@@ -119,31 +104,53 @@ function openssl(line: string): string {
 const EC = 'ec -pkeyopt ec_paramgen_curve:P-256';
 const csr = (options: string, key = EC): string =>
   openssl(`req -new -newkey ${key} -nodes -keyout leaf.key -out csr ${options}`);
-const CA = '--ca p256 --ca-cert @p256.crt';
-const ISSUE = `cert issue ${CA} --csr @csr --days 30`;
+const ISSUE = 'cert issue --ca p256 --csr @csr --days 30';
 /** Appends options to a command line, in place of those with the same names. */
 const override = (line: string, options: string): string =>
   `${line.replaceAll(/ (--\S+) \S+/g, (given, name) => (options.split(' ').includes(name) ? '' : given))} ${options}`;
 const issued = async (...more: string[]): Promise<X509Certificate> =>
   new X509Certificate(await succeeds(ISSUE, ...more));
 
+/** Has the hosts store the key's chain from a file, as `cert adopt` does. */
+function adopt(name: string, file: string): void {
+  const key = { ...keyOf(name), name, keyId: '', isAdopted: true, ca: undefined };
+  const all = decodeCertificates(readFileSync(path(file)), file);
+  const { ca, chain } = adoptChain(
+    { ...key, publicKey: publicKeyInfo(key) },
+    all,
+    file,
+    Date.now(),
+  );
+  cas.set(name, { ca: caToJson(ca), pem: pemChain(chain.certificates) });
+}
+
+/** Makes the key a root CA, as `cert init` does, and saves its certificate as `NAME.crt`. */
+async function init(name: string, subject: string, days = 3_650): Promise<void> {
+  cas.set(name, { ca: caToJson({ kind: 'x509', subject: parseSubject(subject) }) });
+  writeFileSync(path(`${name}.crt`), await succeeds(`cert ca ${name} --days ${days} --out -`));
+  adopt(name, `${name}.crt`);
+}
+
 beforeAll(async () => {
   h = await Harness.start();
   h.node.set('key', (name) => {
     const { suite, groupKey } = keyOf(name);
-    const view = { ...KEY, name, suite, publicKey: groupKey.toString('hex') };
+    const managed = cas.has(name) && { ca: cas.get(name)?.ca, allow: RULES };
+    const keyId = name === 'ed' ? ED_ID : KEY.keyId;
+    const view = { ...KEY, name, keyId, suite, publicKey: groupKey.toString('hex'), ...managed };
     return name === 'schnorr' ? { ...view, suite: 'p256' } : view;
+  });
+  h.node.set('caChain', (keyId) => {
+    const pem = cas.get(nameOf(keyId))?.pem;
+    return pem === undefined ? undefined : { pem };
   });
   h.node.set('sign', async ({ key: name, message }) => {
     if (!(message instanceof Uint8Array)) throw new Error('the message is too long for this test');
     const { privateKey, ...key } = keyOf(name);
-    const rules = parseRules(['x509:max=90d', 'x509:purpose=email', 'jws']);
+    const rules = parseRules([...RULES, 'jws']);
     const why = whyNotAllowed(rules, parseMessage({ ...key, message }), Date.now());
     if (why !== undefined) throw new BzzzError('REFUSED_BY_POLICY', why);
     signatures++;
-    const interfere = whileSigning;
-    whileSigning = undefined;
-    await interfere?.();
     const hash = key.suite === 'ed25519' ? null : 'sha256';
     const signature = sign(hash, message, { key: privateKey, dsaEncoding: 'ieee-p1363' });
     return {
@@ -155,66 +162,77 @@ beforeAll(async () => {
 afterAll(() => h.stop());
 beforeEach(() => {
   dir = mkdtempSync(join(h.dir, 'cert-'));
-  whileSigning = undefined;
-  store = new FakeFileStore(h.node);
+  cas.clear();
 });
 
 describe.skipIf(lacks('openssl'))('cert', () => {
   beforeEach(async () => {
-    await succeeds('cert ca p256 --subject Lab --out @p256.crt');
+    await init('p256', 'Lab');
     csr('-subj /CN=wiki.lab');
   });
 
   it.skipIf(lacks('xh')).each(['p256', 'ed'])(
     'issues chains that rustls accepts, with %s as a root and as an intermediate',
     async (ca) => {
-      await succeeds(`cert ca ${ca} --subject Own --days 10000 --out @own.crt`);
-      await succeeds(`cert request ${ca} --subject Sub --out @sub.csr`);
+      await init(ca, 'Own');
+      await succeeds(`cert request ${ca} --out @sub.csr`);
       openssl(`req -x509 -newkey ${EC} -nodes -keyout top.key -subj /CN=Top -out top.crt`);
       openssl(
         'x509 -req -in sub.csr -CA top.crt -CAkey top.key -copy_extensions copy -out sub.crt',
       );
-      const line = `cert issue --ca ${ca} --csr @csr --days 9 --crl-url http://pki.lab/a.crl`;
-      for (const [issuer, root] of Object.entries({ own: 'own.crt', sub: 'top.crt' })) {
-        const cert = await succeeds(`${line} --ca-cert @${issuer}.crt`);
+      concat('chain.crt', 'sub.crt', 'top.crt');
+      for (const [issuer, root] of Object.entries({ [ca]: `${ca}.crt`, chain: 'top.crt' })) {
+        adopt(ca, `${issuer}.crt`);
+        const cert = await succeeds(`cert issue --ca ${ca} --csr @csr --days 9`);
         const site = { host: 'wiki.lab', cert, root: read(root), key: read('leaf.key') };
         expect(await rustlsVerdict(site)).toBe('OK');
       }
     },
   );
 
-  describe('ca', () => {
+  it.each([
+    'cert ca ed',
+    'cert ca ed --subject Lab',
+    'cert issue --ca ed --ca-cert @p256.crt --csr @csr --days 30',
+    'cert revoke --ca ed --crl @crl --create',
+    'cert revoke --ca ed --serial 0a',
+  ])('%s names the commands that make a managed CA', (line) =>
+    fails(/key ed is not a managed CA.*`bzzz cert adopt ed`.*`bzzz cert init /s, line),
+  );
+
+  describe('ca and request', () => {
     it.each([
       ['O=Lab, Inc.,CN=Lab CA', 'O=Lab\\, Inc.\nCN=Lab CA'],
       ['/C=DE/o=Bücher\\/Lab/CN=CA/', 'C=DE\nO=Bücher/Lab\nCN=CA'],
       ['Lab CA', 'CN=Lab CA'],
     ])('accepts the subject %s', async (subject, expected) => {
-      const root = new X509Certificate(await succeeds('cert ca ed --out - --subject', subject));
+      await init('ed', subject);
+      const root = new X509Certificate(read('ed.crt'));
       expect([root.subject, root.ca, root.verify(root.publicKey)]).toEqual([expected, true, true]);
     });
 
     it.each(['CN=', 'X=1', 'C=Germany', 'CN=a\nb', 'x'.repeat(65)])(
       'rejects the subject %j',
-      (subject) => fails('for --subject', 'cert ca ed --out - --subject', subject),
+      (subject) => fails('for --subject', 'cert request ed --subject', subject),
     );
 
-    it('rejects a Schnorr key', () => fails('its suite is p256', 'cert ca schnorr --subject Lab'));
+    it('rejects a Schnorr key', () =>
+      fails('its suite is p256', 'cert request schnorr --subject Lab'));
+
+    it('needs a subject for an ordinary key', () => fails('--subject', 'cert request ed'));
 
     it('replaces a root only with a renewal, under which old certificates stay valid', async () => {
       await succeeds(`${ISSUE} --out @leaf.crt`);
-      await fails(
-        /already exists\n.*unrelated certificate/,
-        'cert ca p256 --subject Other --out @p256.crt',
-      );
-      await fails('already exists', 'cert ca ed --subject Lab --out @p256.crt');
-      await succeeds('cert ca p256 --subject Lab --out @p256.crt');
+      await init('ed', 'Lab');
+      await fails(/already exists\n.*unrelated certificate/, 'cert ca ed --out @p256.crt');
+      await succeeds('cert ca p256 --out @p256.crt');
       expect(openssl('verify -x509_strict -CAfile p256.crt leaf.crt')).toBe('leaf.crt: OK\n');
     });
 
     it('keeps the other certificates in the file of a renewed root', async () => {
-      await succeeds('cert ca ed --subject Next --out @ed.crt');
+      await init('ed', 'Next');
       concat('both.crt', 'p256.crt', 'ed.crt');
-      await succeeds('cert ca p256 --subject Lab --out @both.crt');
+      await succeeds('cert ca p256 --days 4000 --out @both.crt');
       expect(read('both.crt')).toContain(read('ed.crt'));
       expect(read('both.crt')).not.toContain(read('p256.crt'));
     });
@@ -351,10 +369,8 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     it('needs a host name only for a server', async () => {
       csr('-subj /O=Lab');
       await fails('contains no host name', ISSUE);
-      const leaf = await issued('--purpose', 'client', '--crl-url', 'http://pki.lab/a.crl');
+      const leaf = await issued('--purpose', 'client');
       expect([leaf.keyUsage, leaf.subjectAltName]).toEqual([['1.3.6.1.5.5.7.3.2'], undefined]);
-      writeFileSync(path('leaf.crt'), leaf.toString());
-      expect(openssl('x509 -in leaf.crt -noout -text')).toContain('URI:http://pki.lab/a.crl');
     });
 
     it.each([
@@ -363,7 +379,6 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       ['--san', 'fe80::1%eth0'],
       ['--days', '0'],
       ['--purpose', 'ocsp'],
-      ['--crl-url', 'tls.crl'],
     ])('rejects %s %s', (option, value) =>
       fails(`for ${option}`, override(ISSUE, `${option} ${value}`)),
     );
@@ -389,9 +404,10 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     });
 
     it('checks the CA certificate', async () => {
-      await fails('certifies a different key', ISSUE.replace('--ca p256', '--ca ed'));
-      await fails(/not found[\s\S]*--ca-cert/, ISSUE.replace('@p256.crt', '@missing'));
-      await succeeds('cert ca p256 --subject Lab --days 10 --out @p256.crt');
+      await init('ed', 'Lab');
+      await fails("has the CA's key, name and key identifier", `${ISSUE} --ca-cert @ed.crt`);
+      await fails('not found', `${ISSUE} --ca-cert @missing`);
+      await init('p256', 'Lab', 10);
       await fails(/expire after its CA[\s\S]*--days 9/, ISSUE);
     });
 
@@ -400,7 +416,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       await succeeds(`${ISSUE} --out @leaf.crt`);
       writeFileSync(path('both.pem'), read('leaf.crt') + read('leaf.key'));
       await fails('already exists', `${ISSUE} --out @both.pem`);
-      await fails('which the command reads', `${ISSUE} --out @p256.crt`);
+      await fails('which the command reads', `${ISSUE} --ca-cert @p256.crt --out @p256.crt`);
       concat('copy.crt', 'p256.crt');
       await fails('already exists', `${ISSUE} --out @copy.crt`);
     });
@@ -410,15 +426,17 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       openssl(`req -x509 ${newKey} root.key -subj /CN=Root -days 99 -out root.crt`);
       const byRoot = '-CA root.crt -CAkey root.key -days 99';
       openssl(`req -x509 ${newKey} middle.key -subj /CN=Middle ${byRoot} -out middle.crt`);
+      cas.clear();
       await succeeds(`cert request ${key} --subject Issuing --out @own.csr`);
       const signOwn =
         'x509 -req -in own.csr -CA middle.crt -CAkey middle.key -days 99 -out own.crt';
-      const issue = ISSUE.replace(CA, `--ca ${key} --ca-cert @own.crt --out @leaf.crt`);
       openssl(signOwn);
-      await fails('lack CA:TRUE', issue);
+      concat('chain.crt', 'root.crt', 'middle.crt', 'own.crt');
+      expect(() => adopt(key, 'chain.crt')).toThrow('lack CA:TRUE');
       openssl(`${signOwn} -copy_extensions copy`);
-      writeFileSync(path('own.crt'), read('root.crt') + read('middle.crt') + read('own.crt'));
-      await succeeds(issue);
+      concat('chain.crt', 'root.crt', 'middle.crt', 'own.crt');
+      adopt(key, 'chain.crt');
+      await succeeds(override(ISSUE, `--ca ${key} --out @leaf.crt`));
       expect(read('leaf.crt').match(/BEGIN/g)).toHaveLength(3);
       expect(openssl('verify -CAfile root.crt -untrusted leaf.crt leaf.crt')).toBe(
         'leaf.crt: OK\n',
@@ -426,7 +444,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     });
   });
 
-  describe('chains', () => {
+  describe('issue --ca-cert', () => {
     const IS_CA = 'basicConstraints=critical,CA:TRUE';
     const CHAIN = 'cert issue --ca p256 --ca-cert @chain.crt --csr @csr --days 30 --out @leaf.crt';
 
@@ -448,10 +466,12 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     const OK = 'leaf.crt: OK\n';
 
     beforeEach(async () => {
-      await succeeds('cert request p256 --subject Lab --out @own.csr');
+      await succeeds('cert request p256 --out @own.csr');
       certify('root', 'root', 'root');
       certify('middle', 'middle', 'root');
       certify('own', 'own', 'middle');
+      chain('own', 'middle', 'root');
+      adopt('p256', 'chain.crt');
     });
 
     it('chooses the valid certificates among expired and unusable ones, in any order', async () => {
@@ -484,8 +504,9 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     });
 
     it('serves both roots of a cross-signed key, unless its key identifiers differ', async () => {
+      adopt('p256', 'p256.crt');
       chain('p256', 'own', 'middle', 'root');
-      expect(await warnings(CHAIN)).toContain('different name or key identifier');
+      expect(await warnings(CHAIN)).toContain('leaves out the certificate "CN=Lab"');
       const id = openssl('x509 -in p256.crt -noout -ext subjectKeyIdentifier').split('\n')[1];
       certify('own', 'own', 'middle', `${IS_CA}\nsubjectKeyIdentifier=${id}`);
       chain('p256', 'own', 'middle', 'root');
@@ -537,7 +558,6 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       };
       withMiddle(IS_CA, -1);
       await fails(/"CN=middle": it expired/, CHAIN);
-      await succeeds('cert revoke --ca p256 --ca-cert @chain.crt --crl @crl --create');
       withMiddle(IS_CA, 5);
       expect(await warnings(CHAIN)).toContain('before the new certificate');
       withMiddle(`${IS_CA}\n1.2.3=critical,DER:05:00`);
@@ -562,183 +582,8 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     ])('reads the output of openssl %s', async (command) => {
       concat('all.crt', 'root.crt', 'middle.crt', 'own.crt');
       openssl(command);
-      if (!existsSync(path('chain.crt'))) chain('own', 'middle', 'root');
+      if (!command.endsWith('chain.crt')) chain('own', 'middle', 'root');
       expect([await warnings(CHAIN), verdict()]).toEqual(['', OK]);
-    });
-  });
-
-  describe('revoke', () => {
-    const REVOKE = `cert revoke ${CA} --crl @crl`;
-    const check = (name: string): string =>
-      openssl(`verify -CAfile p256.crt -CRLfile crl -crl_check ${name}`);
-    const revoke = async (more: string): Promise<{ number: string; warnings: string[] }> =>
-      JSON.parse(await succeeds(override(REVOKE, more), '--json'));
-
-    beforeEach(async () => {
-      await succeeds(`${ISSUE} --out @a.crt`);
-      await succeeds(`${ISSUE} --out @b.crt`);
-      await succeeds(`${REVOKE} --create`);
-    });
-
-    it('adds each certificate once, and keeps earlier entries', async () => {
-      expect(await revoke('@a.crt @a.crt')).toMatchObject({ entries: 1, number: '2' });
-      expect(check('a.crt')).toContain('certificate revoked');
-      expect(check('b.crt')).toBe('b.crt: OK\n');
-      const serial = openssl('x509 -in b.crt -noout -serial').trim();
-      expect(await revoke(`--serial ${serial}`)).toMatchObject({ entries: 2, number: '3' });
-      expect(await revoke('@b.crt')).toMatchObject({ added: [], entries: 2, number: '4' });
-      for (const name of ['a.crt', 'b.crt']) expect(check(name)).toContain('certificate revoked');
-    });
-
-    it('never starts a new list by accident', async () => {
-      await fails('add --create', override(REVOKE, '--crl @typo'));
-      expect(existsSync(path('typo'))).toBe(false);
-      await fails('already exists', `${REVOKE} --create`);
-    });
-
-    it('keeps a list in DER, and rejects one that was modified', async () => {
-      openssl('crl -in crl -outform der -out der.crl');
-      await succeeds(override(REVOKE, '--crl @der.crl --serial 41:41:41:41:41'));
-      expect(openssl('crl -in der.crl -inform der -noout -text')).toContain('Number: 4141414141');
-      writeFileSync(path('der.crl'), read('der.crl').replace('AAAAA', 'AAAAB'), 'latin1');
-      await fails('it was modified', override(REVOKE, '--crl @der.crl'));
-    });
-
-    it('rejects the root, and a certificate from another CA with the same name', async () => {
-      await succeeds('cert ca ed --subject Lab --out @ed.crt');
-      await succeeds(ISSUE.replace(CA, '--ca ed --ca-cert @ed.crt --out @other.crt'));
-      await fails('no certificate issued by key p256', `${REVOKE} @other.crt`);
-      await fails('no certificate issued by key p256', `${REVOKE} @p256.crt`);
-    });
-
-    const isRevoked = (name: string, list = 'crl'): boolean =>
-      openssl(`verify -CAfile p256.crt -CRLfile ${list} -crl_check ${name}`).includes('revoked');
-
-    it('keeps every one of several parallel revocations', async () => {
-      // Without the cluster's copy, only the lock protects the file.
-      store.refusal = 'UNAUTHORISED';
-      const serials = ['a1', 'a2', 'a3', 'a4', 'a5'];
-      const results = await Promise.all(serials.map((serial) => revoke(`--serial ${serial}`)));
-      expect(results.map(({ number }) => number).sort()).toEqual(['2', '3', '4', '5', '6']);
-      expect(openssl('crl -in crl -noout -text').match(/Serial Number: A\d/g)).toHaveLength(5);
-      expect(results[0]?.warnings.at(-1)).toContain('lack the permission write:');
-    });
-
-    it('signs again if a program that ignores the lock replaces the file', async () => {
-      store.refusal = 'UNAUTHORISED';
-      copyFileSync(path('crl'), path('other'));
-      await succeeds(override(REVOKE, '--crl @other @a.crt'));
-      whileSigning = () => copyFileSync(path('other'), path('crl'));
-      expect(await revoke('@b.crt')).toMatchObject({ entries: 2, number: '3' });
-    });
-
-    it('brings a stale copy up to date, also if it loses a race', async () => {
-      copyFileSync(path('crl'), path('stale'));
-      await succeeds(`${REVOKE} @a.crt`);
-      whileSigning = () => succeeds(`${REVOKE} @b.crt`);
-      expect(await revoke('--crl @stale')).toMatchObject({
-        number: '4',
-        warnings: [expect.stringContaining('lacked 2 revocations')],
-      });
-      expect([isRevoked('a.crt', 'stale'), isRevoked('b.crt', 'stale')]).toEqual([true, true]);
-    });
-
-    it('restores a lost list with --create, and empties it only with --reset', async () => {
-      await succeeds(`${REVOKE} @a.crt`);
-      expect(await revoke('--crl @new --create')).toMatchObject({ entries: 1, number: '3' });
-      expect(await revoke('--reset @b.crt')).toMatchObject({
-        number: '4',
-        warnings: ['--reset discarded 1 revocation'],
-      });
-      await succeeds(REVOKE);
-      expect([isRevoked('a.crt'), isRevoked('b.crt')]).toEqual([false, true]);
-    });
-
-    it('does not trust a copy in the cluster that another key signed', async () => {
-      await succeeds(`${REVOKE} @a.crt`);
-      await succeeds('cert ca ed --subject Lab --out @ed.crt');
-      await succeeds('cert revoke --ca ed --ca-cert @ed.crt --crl @forged --create --serial a1,a2');
-      store.overwriteAll(readFileSync(path('forged')));
-      expect(await revoke('--crl @new --create')).toMatchObject({
-        entries: 1,
-        warnings: [expect.stringContaining('was deleted or overwritten'), expect.anything()],
-      });
-      expect(isRevoked('a.crt', 'new')).toBe(true);
-    });
-
-    it('works without a majority, and merges the lists of a partition afterwards', async () => {
-      store.refusal = 'NO_QUORUM';
-      copyFileSync(path('crl'), path('other'));
-      expect(await warnings(`${REVOKE} @a.crt`)).toContain('a majority of the voters');
-      store.refusal = undefined;
-      await store.inPartition(() => succeeds(override(REVOKE, '--crl @other @b.crt')));
-      expect(await revoke('--crl @new --create')).toMatchObject({ entries: 2, number: '3' });
-    });
-
-    it('keeps a certificate that shares the file with the list', async () => {
-      concat('crl', 'p256.crt', 'crl');
-      await succeeds(`${REVOKE} @a.crt`);
-      expect([read('crl').startsWith(read('p256.crt')), isRevoked('a.crt')]).toEqual([true, true]);
-    });
-
-    it.each<[string, (hex: string) => string]>([
-      ['decimal', (hex) => String(BigInt(`0x${hex}`))],
-      ['colons and a line break', (hex) => hex.replaceAll(/..\B/g, '$&:').replace(':', ':\n  ')],
-      ['the format of Windows', (hex) => `\u200e${hex.toLowerCase().replaceAll(/../g, '$& ')}`],
-      ['0x and leading zeros', (hex) => `0x00${hex}`],
-    ])('revokes a serial number in %s', async (_, spell) => {
-      await succeeds(`${REVOKE} --serial`, spell(new X509Certificate(read('a.crt')).serialNumber));
-      expect(isRevoked('a.crt')).toBe(true);
-    });
-
-    it('refuses or warns about a serial number that may not be the intended one', async () => {
-      const [a = '', b, root = ''] = ['a.crt', 'b.crt', 'p256.crt'].map(
-        (name) => new X509Certificate(read(name)).serialNumber,
-      );
-      await fails('--serial is empty', `${REVOKE} --serial ,`);
-      await fails('for --serial', `${REVOKE} --serial ,${a}`);
-      await fails('with commas', `${REVOKE} --serial`, `${a} ${b}`);
-      await fails('if the number is decimal', `${REVOKE} --serial ${2n ** 158n}`);
-      await fails('serial number of the CA certificate', `${REVOKE} --serial ${root}`);
-      expect(await warnings(`${REVOKE} --serial 4096`)).toContain('in hex, not decimal');
-      expect(await warnings(`${REVOKE} --serial ${a.slice(1)}`)).toContain(
-        'check that it is complete',
-      );
-      expect(await warnings(`${REVOKE} --serial ${a}`)).toBe('');
-      expect(await warnings(`${REVOKE} @a.crt`)).toContain('was already revoked');
-    });
-
-    it('revokes any certificate that the key signed under the name of the list', async () => {
-      craft('odd.der', { serial: Buffer.alloc(21, 0x7a), issuer: parseSubject('LAB') });
-      craft('long.der', { serial: Buffer.alloc(40, 0xff) });
-      await succeeds(`${REVOKE} @odd.der --serial ${'ff'.repeat(40)}`);
-      expect([isRevoked('odd.der'), isRevoked('long.der')]).toEqual([true, true]);
-      craft('expired.der', { until: Date.now() - DAY_MS });
-      expect(await warnings(`${REVOKE} @expired.der`)).toContain('already expired');
-    });
-
-    it('keeps a separate list for each name of a key', async () => {
-      await succeeds('cert ca p256 --subject Next --days 4000 --out @next.crt');
-      await succeeds(override(ISSUE, '--ca-cert @next.crt --out @c.crt'));
-      concat('both.crt', 'next.crt', 'p256.crt');
-      await fails('under another name', override(REVOKE, '--ca-cert @both.crt @c.crt'));
-      expect(await warnings(override(REVOKE, '--ca-cert @both.crt @a.crt'))).toContain(
-        'as "CN=Next"',
-      );
-      expect(isRevoked('a.crt')).toBe(true);
-      expect(await revoke('--ca-cert @next.crt --crl @new --create')).toMatchObject({ entries: 0 });
-    });
-
-    it('revokes all certificates in a file, or none if one is from another CA', async () => {
-      openssl(`req -x509 -newkey ${EC} -nodes -keyout other.key -subj /CN=Other -out other.crt`);
-      openssl('x509 -req -in csr -CA other.crt -CAkey other.key -out foreign.crt');
-      concat('all.crt', 'a.crt', 'foreign.crt');
-      await fails('did not issue', `${REVOKE} @all.crt`);
-      concat('all.crt', 'a.crt', 'p256.crt', 'b.crt');
-      expect(await revoke('@all.crt')).toMatchObject({
-        entries: 2,
-        warnings: [expect.stringMatching(/CA certificate "CN=Lab" .* was not revoked/)],
-      });
     });
   });
 });

@@ -62,11 +62,11 @@ it("does not sign a host's bytes in a minisign comment", async () => {
   expect(stderr).toContain('false signature');
 });
 
-it('writes no certificate with an invalid signature', async () => {
+it('writes no signing request with an invalid signature', async () => {
   const { hosts, home, bzzz } = await setUp();
   serve(hosts, { 'keys/k': KEY, sign: { signature: '61'.repeat(64) } });
-  const { stderr } = await bzzz('cert ca k --subject CN=lab --out ~/ca.crt');
-  expect(existsSync(join(home, 'ca.crt'))).toBe(false);
+  const { stderr } = await bzzz('cert request k --subject CN=lab --out ~/ca.csr');
+  expect(existsSync(join(home, 'ca.csr'))).toBe(false);
   expect(stderr).toContain('false signature');
 });
 
@@ -130,7 +130,7 @@ describe('facts about a key', () => {
 
   it.each([
     ['encrypt k', 'x25519', { publicKey: OTHER }],
-    ['cert ca k --subject CN=lab --out ~/ca.crt', 'ed25519', { publicKey: OTHER }],
+    ['cert request k --subject CN=lab --out ~/ca.csr', 'ed25519', { publicKey: OTHER }],
     ['key export k --format openpgp', 'ed25519', { name: 'eve' }],
   ])('must agree for %s', async (line, suite, lie) => {
     const { a, b, c, bzzz } = await setUp();
@@ -144,7 +144,7 @@ describe('facts about a key', () => {
     const { a, home, bzzz } = await setUp();
     const name = join(home, 'planted');
     serve([a], { 'keys/k': { ...KEY, name }, sign: { signature: '61'.repeat(64) } });
-    const { stderr } = await bzzz('cert ca k --subject CN=lab --endpoint a');
+    const { stderr } = await bzzz('cert ca k --endpoint a');
     expect(existsSync(`${name}.crt`)).toBe(false);
     expect(stderr).toContain('invalid key name');
   });

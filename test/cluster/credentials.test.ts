@@ -1,6 +1,6 @@
 /**
  * Certificates, tokens and SSH signatures from three daemons, checked by Chromium, OpenSSL, jose and
- * OpenSSH. The commands come from the pages on TLS, unmanaged CAs and JSON Web Tokens.
+ * OpenSSH. The commands come from the pages on TLS and JSON Web Tokens.
  */
 import { createPublicKey, verify } from 'node:crypto';
 import { once } from 'node:events';
@@ -18,7 +18,6 @@ import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { retire } from '../support/retire.ts';
 import { lacksParamiko, lacksSsh, Sshd } from '../support/sshd.ts';
-import { Users } from '../support/users.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -28,13 +27,20 @@ afterAll(() => cluster?.stop());
 
 const file = (name: string): string => join(cluster.founder.home, name);
 const read = (name: string): string => readFileSync(file(name), 'utf8');
-/** The owner uses every key, also after one test has added users. */
-const type = (lines: string): Promise<string> =>
-  typeOn(cluster.founder, lines.replaceAll('bzzz key create', '$& --no-guard'));
+const type = (lines: string): Promise<string> => typeOn(cluster.founder, lines);
 const refusal = (reason: string): RegExp => new RegExp(`-> 7\n.*${reason}`, 's');
 
 const CSR =
   'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr\n';
+const INIT = `
+  bzzz cert init tls --suite ecdsa-p256 --names '*.lab' --max 90d --subject 'O=Lab,CN=Lab CA'
+  bzzz cert revoke --ca tls --crl tls.crl --create
+`;
+const ISSUE = `
+  bzzz cert issue --ca tls --csr wiki.csr --out wiki.crt
+  openssl verify -CAfile tls.crt -purpose sslserver -verify_hostname wiki.lab wiki.crt
+`;
+const REVOKE = 'bzzz cert revoke --ca tls --crl tls.crl';
 const crlCheck = (name: string): string =>
   `openssl verify -CAfile tls.crt -CRLfile tls.crl -crl_check ${name}\n`;
 
@@ -68,7 +74,7 @@ async function visit(...hosts: readonly string[]): Promise<readonly string[]> {
 
 describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
   it('issues a server certificate', async () => {
-    expect(await type(steps('tls:ca') + CSR + steps('tls:issue'))).toContain('wiki.crt: OK');
+    expect(await type(INIT + CSR + ISSUE)).toContain('wiki.crt: OK');
   });
 
   it.skipIf(!hasBrowser)('Chromium accepts it for its name, once the root is trusted', async () => {
@@ -80,69 +86,41 @@ describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
     ]);
   });
 
-  it('the holders refuse a name outside the rule', async () => {
-    const issue = 'bzzz cert issue --ca tls --csr wiki.csr --days 90 --san bank.example';
-    await expect(type(issue)).rejects.toThrow(refusal('does not allow name bank.example'));
+  it('refuses a name outside the rule', async () => {
+    const issue = 'bzzz cert issue --ca tls --csr wiki.csr --days 90 --san a.bank.lab';
+    await expect(type(issue)).rejects.toThrow(refusal('does not allow name a.bank.lab'));
   });
 
-  it('openssl refuses a revoked certificate, also after the list is renewed', async () => {
+  it('openssl refuses a revoked certificate, also after the file is updated', async () => {
     expect(await type(crlCheck('wiki.crt'))).toContain('wiki.crt: OK');
-    await type(steps('tls:revoke') + steps('tls:renew'));
+    await type(`${REVOKE} wiki.crt; ${REVOKE}`);
     await expect(type(crlCheck('wiki.crt'))).rejects.toThrow('certificate revoked');
   });
 
   it('keeps parallel revocations of one file, and of copies on other hosts', async () => {
-    const revoke = async (node: TestNode, list: string, serial: string) => {
-      const files = ['--ca-cert', file('tls.crt'), '--crl', file(list)];
-      const args = ['cert', 'revoke', '--ca', 'tls', ...files, '--serial', serial];
-      return (await node.json<{ number: string }>(args)).number;
-    };
+    const revoke = (node: TestNode, list: string, serial: string) =>
+      node.json(['cert', 'revoke', '--ca', 'tls', '--crl', file(list), '--serial', serial]);
     await type('for n in 0 1 2 stale; do cp tls.crl $n.crl; done');
-    const numbers = await Promise.all([
+    await Promise.all([
       ...cluster.nodes.map((node, i) => revoke(node, `${i}.crl`, `aa0${i}`)),
       revoke(cluster.founder, '0.crl', 'aa03'),
     ]);
-    expect(new Set(numbers).size).toBe(4);
-    const renew = steps('tls:renew', { 'tls.crl': 'stale.crl' });
+    const renew = 'bzzz cert revoke --ca tls --crl stale.crl\n';
     const listed = await type(`${renew}openssl crl -in stale.crl -noout -text`);
     expect(listed.match(/Serial Number: AA0\d$/gm)).toHaveLength(4);
   });
 
-  it.skipIf(lacks('jq'))('revokes the certificates that a stolen login obtained', async () => {
-    const users = await Users.init(cluster, {
-      admin: { may: ['sign:tls', 'write:ucxl://shared:crl@bzzz:ca/**'] },
-      ci: { may: ['sign:tls'] },
-    });
-    const hosts = { 'attic cellar shed': cluster.nodes.map(({ name }) => name).join(' ') };
-    const issue = 'cert issue --ca tls --csr wiki.csr --days 9 --out';
-    const output = await type(`
-      bzzz token create --may read,sign:tls --name ci --out ci.token
-      ${users.get('ci').shell(`bzzz ${issue} stolen.crt`)}
-      bzzz ${issue} honest.crt
-      bzzz --token-file ci.token ${steps('tls:renew').replace('bzzz ', '')}
-      ${users.admin.shell(steps('tls:stolen', hosts))}
-      ${crlCheck('honest.crt')}
-    `);
-    expect(output).toMatch(/you lack the permission write:/);
-    expect(output).toContain('honest.crt: OK');
-    const check = crlCheck('stolen.crt');
-    await expect(type(check)).rejects.toThrow('certificate revoked');
-  });
-
-  it('issues as an intermediate under an RSA root, before and after its adoption', async () => {
+  it('issues as an intermediate under an RSA root', async () => {
     await type(
       'openssl req -x509 -newkey rsa:2048 -nodes -keyout root.key -subj /CN=Root -days 3650 -out root.crt',
     );
     await type(steps('tls:request') + steps('tls:root-signs'));
-    const issue = (options: string) =>
-      type(`
-      bzzz cert issue --ca issuing --csr wiki.csr --out wiki.crt ${options}
+    await Promise.all([type(steps('tls:adopt-intermediate')), agree(cluster.node(1))]);
+    const output = await type(`
+      bzzz cert issue --ca issuing --csr wiki.csr --out wiki.crt
       openssl verify -CAfile root.crt -untrusted wiki.crt wiki.crt
     `);
-    await type('cat issuing.crt root.crt > chain.crt');
-    expect(await issue('--days 90 --ca-cert chain.crt')).toContain('wiki.crt: OK');
-    await Promise.all([type(steps('tls:adopt-intermediate')), agree(cluster.node(1))]);
-    expect(await issue('')).toContain('wiki.crt: OK');
+    expect(output).toContain('wiki.crt: OK');
   });
 
   it.skipIf(!hasBrowser)('Chromium accepts the chain through the intermediate', async () => {
@@ -157,7 +135,7 @@ describe.skipIf(!hasOpenssl)('a TLS authority with an Ed25519 key', () => {
 
   it('issues an ordinary certificate for a request that asks for CA:TRUE', async () => {
     const csr = `${CSR.trim()} -addext basicConstraints=CA:TRUE -outform der\n`;
-    const lines = steps('tls:ca', { 'ecdsa-p256': 'ed25519' }) + csr + steps('tls:issue');
+    const lines = INIT.replace('ecdsa-p256', 'ed25519') + csr + ISSUE;
     const output = await inFolder(`${forEd(lines)}openssl x509 -in wiki.crt -noout -text`);
     expect(output).toMatch(/wiki.crt: OK.*Signature Algorithm: ED25519.*CA:FALSE/s);
   });
@@ -165,19 +143,18 @@ describe.skipIf(!hasOpenssl)('a TLS authority with an Ed25519 key', () => {
   it('refuses a request that was modified', async () => {
     const modified = readFileSync(file('ed/wiki.csr'), 'latin1').replace('wiki.lab', 'bank.lab');
     writeFileSync(file('ed/wiki.csr'), modified, 'latin1');
-    await expect(inFolder(forEd(steps('tls:issue')))).rejects.toThrow('signature does not match');
+    await expect(inFolder(forEd(ISSUE))).rejects.toThrow('signature does not match');
   });
 
   it('revokes the certificate', async () => {
-    const lines = forEd(steps('tls:revoke') + crlCheck('wiki.crt'));
+    const lines = forEd(`${REVOKE} wiki.crt\n${crlCheck('wiki.crt')}`);
     await expect(inFolder(lines)).rejects.toThrow('certificate revoked');
   });
 
   it('rotates the key, and old certificates work until their root is removed', async () => {
     await inFolder(`${CSR}bzzz cert issue --ca ed --csr wiki.csr --days 9 --out old.crt`);
     const rotate = `
-      ${steps('tls:ca', { tls: 'tls2', 'Lab CA': 'Lab CA 2' })}
-      ${steps('tls:issue', { tls: 'tls2' })}
+      ${(INIT + ISSUE).replaceAll('tls', 'tls2').replace('Lab CA', 'Lab CA 2')}
       cat tls.crt tls2.crt > roots.crt
       cat tls.crl tls2.crl > lists.crl
       openssl verify -CAfile roots.crt -CRLfile lists.crl -crl_check wiki.crt
@@ -190,12 +167,6 @@ describe.skipIf(!hasOpenssl)('a TLS authority with an Ed25519 key', () => {
     await expect(inFolder('openssl verify -CAfile tls2.crt old.crt')).rejects.toThrow(
       'local issuer',
     );
-  });
-
-  it('adopts the new key with its certificate', async () => {
-    const adopting = inFolder(steps('tls:adopt', { old: 'tls2' }));
-    const [output] = await Promise.all([adopting, agree(cluster.node(1))]);
-    expect(output).toMatch(/ valid .*wiki.lab|wiki.lab.* valid/);
   });
 });
 
@@ -338,10 +309,10 @@ describe.skipIf(lacksSsh())('SSH with a P-256 key', () => {
 describe.skipIf(!hasOpenssl)('a TLS authority that loses hosts', () => {
   it('issues without one holder, and leaves its files unchanged without two', async () => {
     await cluster.node(2).kill();
-    expect(await type(steps('tls:issue'))).toContain('wiki.crt: OK');
+    expect(await type(ISSUE)).toContain('wiki.crt: OK');
     await cluster.node(1).kill();
     const before = read('tls.crl');
-    await expect(type(`${steps('tls:revoke').trim()} --timeout 2s`)).rejects.toThrow(/-> [56]\n/);
+    await expect(type(`${REVOKE} wiki.crt --timeout 2s`)).rejects.toThrow(/-> [56]\n/);
     expect(read('tls.crl')).toBe(before);
   });
 });

@@ -13,7 +13,7 @@ import { reveal } from '../../src/threshold/secret.ts';
 import { privateScalar } from '../../src/threshold/suites/private-scalar.ts';
 import { inProcess } from '../cli/harness.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { type } from '../support/doc-shell.ts';
+import { agree, type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { leaksIn } from '../support/private-key.ts';
 import { lacks } from '../support/programs.ts';
@@ -59,15 +59,19 @@ describe.skipIf(lacksSsh() || lacks('age') || lacks('openssl'))('an imported pri
   it('issues certificates under the existing CA certificate', async () => {
     const printed = await type(
       a,
-      `openssl ecparam -name prime256v1 -genkey | openssl ec -aes256 -passout 'pass:${PASSPHRASE}' -out ca.key
-      openssl req -x509 -key ca.key -passin 'pass:${PASSPHRASE}' -subj /CN=Old -out ca.crt
-      cat ca.crt ca.key | bzzz key import - --name tls ${HOLDERS} --passphrase-file pass --allow 'x509:dns=*.lab,wildcard=no,max=any,purpose=server'
+      `openssl ecparam -name prime256v1 -genkey | openssl ec -aes256 -passout 'pass:${PASSPHRASE}' -out old.key
+      openssl req -x509 -key old.key -passin 'pass:${PASSPHRASE}' -subj /CN=Old -out old.crt
       openssl req -new -newkey ed25519 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr
-      bzzz cert issue --ca tls --ca-cert ca.crt --csr wiki.csr --days 7 --out wiki.crt
-      openssl verify -CAfile ca.crt wiki.crt`,
+      openssl x509 -req -in wiki.csr -CA old.crt -CAkey old.key -passin 'pass:${PASSPHRASE}' -extfile <(echo subjectAltName=DNS:wiki.lab) -out wiki.crt
+      printf '[ca]\\ndefault_ca=old\\n[old]\\ndatabase=index\\ndefault_md=sha256\\n' > old.cnf; touch index
+      openssl ca -config old.cnf -gencrl -crldays 7 -cert old.crt -keyfile old.key -passin 'pass:${PASSPHRASE}' -out old.crl
+      cat old.crt old.key | bzzz key import - --name old ${HOLDERS} --passphrase-file pass --allow 'x509:dns=*.lab,wildcard=no,max=90d,purpose=server'`,
     );
     expect(printed).toMatch(/^suite +ecdsa-p256$/m);
-    expect(printed).toContain('wiki.crt: OK');
+    const [listed] = await Promise.all([type(a, steps('tls:adopt')), agree(cluster.node(1))]);
+    expect(listed).toMatch(/ valid .*wiki.lab|wiki.lab.* valid/);
+    const issue = 'bzzz cert issue --ca old --csr wiki.csr --days 7 --out new.crt';
+    expect(await type(a, `${issue}; openssl verify -CAfile old.crt new.crt`)).toContain(': OK');
   });
 
   it('decrypts files that were encrypted to the age identity', async () => {

@@ -1,10 +1,10 @@
 /**
- * Runs the guides sign-commits, sign-releases and apt-repository, and the unmanaged SSH CA,
+ * Runs the guides sign-commits, sign-releases and apt-repository, and `ssh-keygen -Us`,
  * verbatim on three hosts: with all hosts up, with one crashing during a request, and with one
  * offline. It also replaces the keys of these guides and of ssh-login.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode } from '../support/cluster.ts';
@@ -160,40 +160,25 @@ describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
     return type(n1, `${tools.join('')}${lines}`);
   }
 
-  it('grants access for a few hours, and denies it after revocation', async () => {
+  it('grants access for a few hours, within its rule', async () => {
+    const create = steps('policy:allow', { deploy: userInfo().username });
     await type(
       n1,
-      "for key in admin .ssh/id_ed25519; do ssh-keygen -q -t ed25519 -N '' -f $key; done",
+      `${create}bzzz key export ca --format ssh --out lab_ca.pub
+      ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519`,
     );
-    sshd = await Sshd.start(readFileSync(join(n1.home, 'admin.pub'), 'utf8'));
-    const { user, dir } = sshd;
-    const [us, place] = [{ deploy: user }, { '/etc/ssh': dir }];
-    await type(n1, steps('authority:key', { ...us, ...place }));
-    const asInPolicy = steps('policy:allow');
-    expect(steps('authority:key')).toContain(asInPolicy);
-    await type(n1, 'echo web1 > servers');
-    const there = { root: user, ...place };
-    await typeWith('admin', steps('authority:servers', there));
-    await sshd.listening();
-
-    const login = steps('authority:login', us);
+    sshd = await Sshd.start('', readFileSync(join(n1.home, 'lab_ca.pub'), 'utf8'));
+    const login = `eval "$(bzzz agent)"
+      ssh-keygen -Us lab_ca.pub -I ada-laptop -n ${sshd.user} -V +8h .ssh/id_ed25519.pub
+      ssh ${sshd.user}@web1`;
     const enter = (lines: string): Promise<string> => typeWith('.ssh/id_ed25519', lines);
     await inEachFailureMode(() => enter(login));
     await expect(enter(login.replace('+8h', '+9h'))).rejects.toThrow('agent refused operation');
     await expect(enter(login.replace('-n ', '-n other,'))).rejects.toThrow('agent refused');
-
-    const again = `ssh ${user}@web1`;
-    await enter(again);
-    await typeWith('admin', steps('authority:revoke', there));
-    await expect(enter(again)).rejects.toThrow('Permission denied');
-    await expect(enter(login)).rejects.toThrow('Permission denied');
-    await enter(login.replace('ada-laptop', 'ada-desk'));
     corrupt(n1, '.ssh/id_ed25519-cert.pub');
-    await expect(enter(again)).rejects.toThrow('Permission denied');
+    await expect(enter(`ssh ${sshd.user}@web1`)).rejects.toThrow('Permission denied');
   });
 
-  const asAdmin = (lines: string): Promise<string> => typeWith('admin', lines);
-  const onServer = () => ({ root: sshd.user, '/etc/ssh': sshd.dir });
   const enterWith = (key: string): Promise<string> => typeWith(key, `ssh ${sshd.user}@web1`);
   /** Creates a key with a certificate, and logs in with it. */
   async function certify(key: string, options = ''): Promise<void> {
@@ -205,26 +190,23 @@ describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
     await enterWith(key);
   }
 
-  it('revokes certificates that are known only from the audit logs', async () => {
+  it('logs what identifies a certificate in a revocation list', async () => {
     await certify('numbered', '-z 4711');
     await certify('unnumbered');
     await certify('honest');
     const logs = await Promise.all(
-      cluster.nodes.map((node) => type(node, steps('authority:issued'))),
+      cluster.nodes.map((node) =>
+        type(node, 'bzzz audit --key ca --action key.contributed --full'),
+      ),
     );
     const logged = (id: string, field: string): string => {
       const entries = logs.join('').split('key.contributed');
       const entry = entries.find((one) => new RegExp(`\\b${id}\\b`).test(one)) ?? '';
       return new RegExp(`\\b${field}\\W+([\\w:+/]+)`).exec(entry)?.[1] ?? `no ${field} in ${logs}`;
     };
-    const found = {
-      SERIAL: logged('numbered', 'serial'),
-      SUBJECT_KEY: logged('unnumbered', 'subjectKey'),
-    };
-    await asAdmin(steps('authority:revoke-stolen', { ...onServer(), ...found }));
-    await expect(enterWith('numbered')).rejects.toThrow('Permission denied');
-    await expect(enterWith('unnumbered')).rejects.toThrow('Permission denied');
-    await enterWith('honest');
+    expect(logged('numbered', 'serial')).toBe('4711');
+    const fingerprint = await type(n1, 'ssh-keygen -lf unnumbered.pub');
+    expect(fingerprint).toContain(` ${logged('unnumbered', 'subjectKey')} `);
   });
 
   it('is replaced without losing access', async () => {

@@ -227,7 +227,7 @@ it('follows the guide, with SSH keys and a prompt', async () => {
 });
 
 describe('the front ends of a guarded key', () => {
-  it('sign in every format, and issue certificates', async () => {
+  it('sign in every format, and request a CA certificate', async () => {
     const scripts = [
       ...['ssh', 'minisign', 'signify', 'openpgp'].map(
         (format) =>
@@ -235,7 +235,7 @@ describe('the front ends of a guarded key', () => {
       ),
       `bzzz sign guarded --message '{"sub":"a"}' --format jws --ttl 5m`,
       'bzzz key export guarded --format openpgp',
-      'bzzz cert ca guarded --subject CN=Lab --out ca.crt; openssl verify -CAfile ca.crt ca.crt',
+      'bzzz cert request guarded --subject CN=Lab --out ca.csr; openssl req -verify -in ca.csr',
     ];
     for (const script of scripts)
       await expect.soft(sh('dev', script), script).resolves.toBeTypeOf('string');
@@ -282,7 +282,7 @@ describe('the front ends of a guarded key', () => {
     );
     expect(git.what.text).toContain('Fix the roof');
     await start('dev', 'bzzz agent --listen agent.sock').prints(/agent\.sock/);
-    const ca = await approved('bzzz cert ca one --subject CN=One');
+    const ca = await approved('bzzz cert request one --subject CN=One');
     const agent = await approved(
       'SSH_AUTH_SOCK=agent.sock ssh-keygen -Y sign -n file -f one.pub SHA256SUMS',
     );

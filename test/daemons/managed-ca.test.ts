@@ -3,11 +3,16 @@
  * start the shared daemons' listeners, so test/api/authorities.test.ts covers those.
  */
 import { spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { listCopyAddress } from '../../src/ca/key/adoption.ts';
+import { DAY_MS } from '../../src/ca/types.ts';
+import { validityFrom } from '../../src/ca/x509/fields.ts';
+import { pemText } from '../../src/ca/x509/pem.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
-import { testCsr } from '../ca/support.ts';
+import { testCa, testCsr } from '../ca/support.ts';
 import { inProcess } from '../cli/harness.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { lacks } from '../support/programs.ts';
@@ -80,14 +85,28 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
     );
   });
 
-  it('keeps all revocations of an adopted root, including one made during the approval', async () => {
-    const old = '--ca mca-old --ca-cert @old.crt';
+  it("keeps an adopted root's revocations, from its file and from the cluster's latest copy", async () => {
+    const old = testCa({}, { suite: 'ed25519' });
+    const save = (name: string, content: string | Uint8Array) =>
+      writeFileSync(join(dir, name), content, { mode: 0o600 });
+    const listOf = (name: string): Uint8Array => {
+      const { serialNumber } = new X509Certificate(read(`${name}.crt`));
+      const entries = new Map([[serialNumber.toLowerCase(), Date.now()]]);
+      const validity = validityFrom(Date.now(), DAY_MS);
+      return old.signed(old.format.listMessage({ number: 1n, ...validity, entries }));
+    };
+    const putCopy = (name: string) => {
+      save('copy.crl', listOf(name));
+      return json(`put ${listCopyAddress(old.key)} @copy.crl`);
+    };
+    save('old.key', old.privateKey.export({ type: 'pkcs8', format: 'pem' }));
+    save('old.crt', pemText('certificate', old.root()));
+    for (const name of ['a', 'b', 'c'])
+      save(`${name}.crt`, pemText('certificate', old.signed(old.leaf(`${name}.lab`))));
+    save('old.crl', pemText('revocation list', listOf('a')));
     await json(
-      `key create mca-old ${HOLDERS} --allow x509:dns=*.lab,wildcard=no,max=any,purpose=server`,
+      `key import @old.key --name mca-old ${HOLDERS} --allow x509:dns=*.lab,wildcard=no,max=any,purpose=server`,
     );
-    await json('cert ca mca-old --subject Old --out @old.crt');
-    for (const name of ['a', 'b', 'c']) await issue(name, `${old} --days 5`);
-    await json(`cert revoke ${old} --crl @old.crl --create @a.crt`);
     const key = () => cluster.founder.get<KeyView>('/v1/keys/mca-old');
 
     const adopt = 'cert adopt mca-old --names *.lab --ca-cert';
@@ -108,7 +127,7 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
       'utf16le',
     );
     const adopting = json(`${adopt} @old.crt --crl @saved.crl @a.crt @b.crt @c.crt`);
-    await json(`cert revoke ${old} --crl @old.crl @b.crt`);
+    await putCopy('b');
     await json(`session approve ${(await key()).changes?.[0]?.sessionId}`, 1);
     expect(await adopting).toMatchObject({ revoked: 2, certificates: 3 });
     expect(await listed('--ca mca-old', 2)).toEqual([

@@ -13,6 +13,7 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import * as s from '../../ca/api-schemas.ts';
+import { notManaged } from '../../ca/key/setup.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
 import { isLasting } from '../../ca/state/revocations.ts';
@@ -33,9 +34,7 @@ export async function authorityOf(node: Node, nameOrId: string): Promise<Authori
   const { keyId, name } = node.party.findKey(nameOrId);
   return node.authorities.get(keyId as KeyId).catch((error: unknown) => {
     if (node.party.key(keyId).ca !== undefined) throw error;
-    throw new BzzzError('NOT_FOUND', `key ${name} is not a managed CA`, {
-      hint: `convert it with \`bzzz cert adopt ${name}\`, or list the CAs with \`bzzz cert ls\``,
-    });
+    throw notManaged(name);
   });
 }
 

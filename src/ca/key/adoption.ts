@@ -16,7 +16,7 @@ import { CA_LIMITS, type Chain } from '../types.ts';
 import { isRoot, type Path, pathsFrom } from '../x509/chain.ts';
 import { certifiedKeyId, extensionOf, subjectText } from '../x509/fields.ts';
 import { x509Format } from '../x509/format.ts';
-import { isSameName } from '../x509/names.ts';
+import { comparableName, isSameName } from '../x509/names.ts';
 import { readSigned, type SignedCertificate, signatureProblem } from '../x509/pem.ts';
 import { caPublicKey, type X509Key } from '../x509/templates.ts';
 
@@ -87,11 +87,18 @@ export function readEarlierList(
   if (list !== undefined) return list;
   throw new BzzzError('BAD_USAGE', `a managed CA cannot continue ${label}`, {
     why: `it is a delta or indirect list, exceeds ${limitText(CA_LIMITS.listBytes)}, or has a serial number that is negative or over 20 bytes`,
-    hint: RESET_HINT,
+    hint: withoutListsHint(key),
   });
 }
 
-const RESET_HINT = 'first revoke the unexpired certificates in a new list, with the option --reset';
+/** Where the file store may have a list that the key signed under this name before its adoption. */
+export function listCopyAddress(key: X509Key): string {
+  const id = sha256(Buffer.concat([caPublicKey(key), Buffer.from(comparableName(key.ca.subject))]));
+  return `ucxl://shared:crl@bzzz:ca/${toHex(id.subarray(0, 16))}.crl`;
+}
+
+const withoutListsHint = (key: X509Key): string =>
+  `save the list, erase any copy with \`bzzz rm --purge ${listCopyAddress(key)}\`, adopt the key without --crl, and revoke the unexpired certificates again`;
 
 function crlNumberOf({ encoded }: SignedList): bigint {
   const list = readRevocationList(readSigned(encoded)?.body ?? encoded);
@@ -100,13 +107,17 @@ function crlNumberOf({ encoded }: SignedList): bigint {
 }
 
 /** Returns the warnings about continuing these lists. @throws BAD_USAGE if they leave no room. */
-export function checkEarlierLists(lists: readonly SignedList[], wallMs: number): readonly string[] {
+export function checkEarlierLists(
+  key: X509Key,
+  lists: readonly SignedList[],
+  wallMs: number,
+): readonly string[] {
   const { size } = new Set(lists.flatMap(({ entries }) => [...entries.keys()]));
   const limit = CA_LIMITS.listEntries;
   if (size >= limit)
     throw unusable(
       `the lists have ${size} entries, and a managed CA stops at ${limit}`,
-      RESET_HINT,
+      withoutListsHint(key),
     );
   return [...new Set(lists.map(crlNumberOf))]
     .filter((number) => listTime(number) > wallMs)

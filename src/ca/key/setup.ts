@@ -130,6 +130,11 @@ export function kindOf(name: string, allow: readonly string[]): 'x509' | 'ssh' {
   return forms === 'x509' ? 'x509' : 'ssh';
 }
 
+export const notManaged = (name: string): BzzzError =>
+  new BzzzError('NOT_FOUND', `key ${name} is not a managed CA`, {
+    hint: `convert it with \`bzzz cert adopt ${name}\`, adding --crl FILE if it has a revocation list, or create a CA with \`bzzz cert init NAME --names LIST\``,
+  });
+
 export const servesAcme = (allow: readonly string[]): boolean =>
   allow.some((rule) => /^x509:(?:.*,)?acme=/.test(rule));
 

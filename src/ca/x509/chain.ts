@@ -230,7 +230,7 @@ export function isInterchangeable(a: SignedCertificate, b: SignedCertificate): b
 
 /**
  * Checks all paths, and returns them with the best one first.
- * @param paths at least one path.
+ * @param paths that start with interchangeable certificates.
  */
 export function rankPaths(
   paths: readonly Path[],
@@ -255,11 +255,6 @@ export function rankPaths(
   const [best] = ranked;
   if (best === undefined || best.intermediates.length > 0) return ranked;
   // For the same reason, a root's cross-signed certificate beats the root itself.
-  const crossSigned = ranked.find(
-    (one) =>
-      one.intermediates.length > 0 &&
-      faults(one, best) === 0 &&
-      isInterchangeable(one.path[0], best.path[0]),
-  );
+  const crossSigned = ranked.find((one) => one.intermediates.length > 0 && faults(one, best) === 0);
   return crossSigned ? [crossSigned, ...ranked.filter((one) => one !== crossSigned)] : ranked;
 }

@@ -3,12 +3,10 @@
  * @module
  */
 import { DerReader, der, derInteger, readSequence, TAG } from '../../formats/der.ts';
-import { couldBeJws, rulesOutClaims } from '../../formats/lenient-jws.ts';
-import type { SigningKey } from '../../formats/types.ts';
 import { encodeRevocationList, readRevocationList } from '../../formats/x509-crl.ts';
 import { EXTENSION } from '../../formats/x509-ids.ts';
 import { signatureAlgorithm } from '../../formats/x509-key.ts';
-import { encodeTime, type RevocationList, readTime, serialText } from '../../formats/x509-parts.ts';
+import { encodeTime, readTime, serialText } from '../../formats/x509-parts.ts';
 import { revocationListProblem } from '../../formats/x509-profile.ts';
 import type { CaFormat, ListContent, Serial } from '../types.ts';
 import { authorityKeyId, extensionOf } from './fields.ts';
@@ -43,25 +41,6 @@ export function crlMessage(
   ];
   const list = { issuer: key.ca.subject, from, until, revoked, extensions };
   return encodeRevocationList(list, signatureAlgorithm(signerOf(key)));
-}
-
-/**
- * Encodes a list for an unmanaged key, whose rules refuse a message that resembles a JWS. If an old
- * serial number causes a resemblance, an entry that prevents it moves to the front (see serial.ts).
- * @param entries each in DER.
- */
-export function unmanagedCrlMessage(
-  key: SigningKey,
-  list: Omit<RevocationList, 'revoked'>,
-  entries: readonly Uint8Array[],
-): Uint8Array {
-  const encode = (ordered: readonly Uint8Array[]): Uint8Array => {
-    const revoked = ordered.length > 0 ? der(TAG.sequence, Buffer.concat(ordered)) : undefined;
-    return encodeRevocationList({ ...list, revoked }, signatureAlgorithm(key));
-  };
-  const message = encode(entries);
-  const first = couldBeJws(message, message.length) && entries.find(rulesOutClaims);
-  return first ? encode([first, ...entries.filter((entry) => entry !== first)]) : message;
 }
 
 /** Reads a complete, direct list from any tool. The caller must have verified its signature. */

@@ -121,18 +121,19 @@ export const altNamesExtension = (
   value: der(TAG.sequence, ...names),
 });
 
-/** Returns all extensions of an end-entity certificate, except for the authority key identifier. */
-export function leafExtensions(
-  { subject, publicKey, names, purposes }: LeafContent,
-  crlUrl?: string,
-): readonly Extension[] {
+/** Returns all extensions of an end-entity certificate, except for those that name its CA. */
+export function leafExtensions({
+  subject,
+  publicKey,
+  names,
+  purposes,
+}: LeafContent): readonly Extension[] {
   const ids = [...PURPOSES].flatMap(([id, name]) => (purposes.includes(name) ? [derOid(id)] : []));
   return [
     { id: EXTENSION.basicConstraints, critical: true, value: der(TAG.sequence) },
     leafKeyUsage(publicKey),
     { id: EXTENSION.extendedKeyUsage, critical: false, value: der(TAG.sequence, ...ids) },
     ...(names.length > 0 ? [altNamesExtension(subject, names)] : []),
-    ...(crlUrl === undefined ? [] : [crlDistributionPoint(crlUrl)]),
     subjectKeyId(derivedKeyId(publicKey)),
   ];
 }

@@ -150,5 +150,7 @@ export const leafSummary = (certificate: Draft['certificate']) => ({
 });
 
 /** Returns the signed certificate and its intermediates in PEM. */
-export const fullChain = (signed: Uint8Array, { intermediates }: Draft): string =>
-  pemChain([signed, ...intermediates.map(({ encoded }) => encoded)]);
+export const fullChain = (
+  signed: Uint8Array,
+  { intermediates }: Pick<Draft, 'intermediates'>,
+): string => pemChain([signed, ...intermediates.map(({ encoded }) => encoded)]);

@@ -4,8 +4,7 @@
  */
 
 import { differingField } from '../../base/canonical-json.ts';
-import { BzzzError } from '../../base/errors.ts';
-import { planCa } from '../../ca/key/setup.ts';
+import { notManaged, planCa } from '../../ca/key/setup.ts';
 import type { Serial } from '../../ca/types.ts';
 import { decodeCertificates } from '../../ca/x509/pem.ts';
 import { verifiedPath } from '../../ca/x509/profile.ts';
@@ -77,11 +76,7 @@ export async function revoke(
     return client.unchecked('POST /v1/ca/{key}/revoke', input);
   const name = input.path.key;
   const ca = managedCaOf(client, await confirmedKey(client, { path: { name } }));
-  if (ca === undefined) {
-    throw new BzzzError('NOT_FOUND', `key ${name} is not a managed CA`, {
-      hint: 'list the CAs with `bzzz cert ls`',
-    });
-  }
+  if (ca === undefined) throw notManaged(name);
   const { serials = [], certificates = [], reason, meta, timeoutMs = REVOKE_MS } = input.body;
   const { list, added, unknown, lacking } = await confirmedList(ca, client.allHosts(), {
     serials: serials as Serial[],

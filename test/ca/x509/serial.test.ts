@@ -1,4 +1,4 @@
-/** Certificates and revocation lists that bzzz drafts must not resemble a JWS by chance. */
+/** Certificates that bzzz drafts must not resemble a JWS by chance. */
 import { createCipheriv } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
@@ -6,13 +6,9 @@ import type { Env } from '../../../src/base/ports.ts';
 import type { SignedRequest } from '../../../src/ca/acme/jws.ts';
 import { newOrder } from '../../../src/ca/acme/order.ts';
 import { DAY_MS } from '../../../src/ca/types.ts';
-import { readCrl, unmanagedCrlMessage } from '../../../src/ca/x509/crl.ts';
-import { authorityKeyId } from '../../../src/ca/x509/fields.ts';
 import { EMPTY_NAME } from '../../../src/ca/x509/names.ts';
 import { drawForSerial, newSerial } from '../../../src/ca/x509/serial.ts';
-import { der, derInteger, TAG } from '../../../src/formats/der.ts';
 import { parseMessage } from '../../../src/formats/parse-message.ts';
-import { encodeTime } from '../../../src/formats/x509-parts.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../src/mpc/policy/formats/rules.ts';
 import { testCa } from '../support.ts';
@@ -66,19 +62,4 @@ it('skips serial numbers that resemble claims, also after a dot in the length of
       (text) => Buffer.from(text),
     ),
   ).toBe('ZZZZ.ZZ');
-});
-
-it("reorders an unmanaged key's revocation list if an old serial number resembles claims", () => {
-  const list = {
-    ...validity,
-    issuer: ca.key.ca.subject,
-    extensions: [authorityKeyId(keyIdentifier)],
-  };
-  const entries = [Buffer.from('Z.e30'), newSerial(random)].map((serial) =>
-    der(TAG.sequence, derInteger(serial), encodeTime(0)),
-  );
-  expect(why(unmanagedCrlMessage(ca, list, entries.slice(0, 1)))).toMatch(AMBIGUOUS);
-  const message = unmanagedCrlMessage(ca, list, entries);
-  expect(parseMessage({ message, groupKey: ca.groupKey }).form).toBe('x509');
-  expect(readCrl(ca.key, message)?.entries.size).toBe(2);
 });

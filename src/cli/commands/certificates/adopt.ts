@@ -18,7 +18,7 @@ import { PAGE } from '../../../ca/service/messages.ts';
 import type { SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, type Chain } from '../../../ca/types.ts';
 import { decodeCertificates, decodeOne } from '../../../ca/x509/pem.ts';
-import { caPublicKey, isX509Key, type X509Key } from '../../../ca/x509/templates.ts';
+import { isX509Key, type X509Key } from '../../../ca/x509/templates.ts';
 import { caFromJson, caToJson } from '../../../mpc/ca-json.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { confirm, requireName } from '../../terminal/confirm.ts';
@@ -27,10 +27,10 @@ import { checkOneStdin } from '../../terminal/input.ts';
 import { whileAwaitingConsent } from '../texts/key-changes.ts';
 import { reportConfirmation } from '../texts/key-result.ts';
 import { type CaKey, findCaKey } from './ca-key.ts';
-import { ClusterCopy } from './cluster-copy.ts';
+import { readClusterCopy } from './cluster-copy.ts';
 import { asManagedCa } from './managed.ts';
-import { readCertificateFile } from './managed-serials.ts';
 import { revokeTargets } from './revoke-targets.ts';
+import { readCertificateFile } from './serials.ts';
 import { confirmedCa, describeCa } from './show.ts';
 import { printSummary, readBytes, readCertificates } from './x509-files.ts';
 
@@ -49,11 +49,6 @@ interface Adoption {
   /** Whether the adoption may undo earlier revocations. */
   readonly mayLackLists?: boolean;
 }
-
-const readCopy = (client: ControlClient, key: X509Key) =>
-  new ClusterCopy(client, caPublicKey(key), key.ca.subject).read((bytes) =>
-    readEarlierList(key, bytes, "the cluster's copy of the revocation list"),
-  );
 
 async function readCrl(context: Context, key: X509Key, path: string): Promise<SignedList> {
   const bytes = await readBytes(context, path, 'revocation list');
@@ -88,7 +83,8 @@ async function x509Adoption(
   const file = options.caCert ?? `${name}.crt`;
   const explain = (thrown: unknown): never => {
     if (toBzzzError(thrown).code !== 'NOT_FOUND') throw thrown;
-    const hint = "specify the key's CA certificate with --ca-cert";
+    const hint =
+      "specify the key's CA certificate with --ca-cert; for a new root CA, use `bzzz cert init`";
     throw new BzzzError('NOT_FOUND', `CA certificate ${file} not found`, { hint });
   };
   const { ca, chain } =
@@ -99,10 +95,10 @@ async function x509Adoption(
       ? { ca: current, chain: undefined }
       : adoptChain(base, await readCertificates(context, file).catch(explain), file, Date.now());
   const key = { ...base, ca: { ...ca, ...url } };
-  const copy = await readCopy(client, key);
+  const copy = await readClusterCopy(client, key);
   const lists = [...copy.lists];
   for (const path of options.crl ?? []) lists.push(await readCrl(context, key, path));
-  const warnings = [...copy.warnings, ...checkEarlierLists(lists, Date.now())];
+  const warnings = [...copy.warnings, ...checkEarlierLists(key, lists, Date.now())];
   if (!stored?.chain) {
     if (lists.length > 0)
       warnings.push(
@@ -222,7 +218,7 @@ export async function adopt(
   const ca = asManagedCa(changed);
   if (ca === undefined) throw new BzzzError('CONFLICT', `key ${name} did not become a managed CA`);
   // Certificates may have been revoked while the change was waiting for approval.
-  const latest = isX509Key(key) ? (await readCopy(client, key)).lists : [];
+  const latest = isX509Key(key) ? (await readClusterCopy(client, key)).lists : [];
   for (const { encoded } of [...adoption.lists, ...latest]) {
     const json = { list: encoded.toBase64() };
     await client.invoke('POST /v1/ca/:key/lists', { params: { key: key.keyId }, json });

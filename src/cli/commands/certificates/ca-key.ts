@@ -1,15 +1,13 @@
 /**
- * The threshold key of a certificate authority (CA), and the fields that all `cert` commands build.
+ * The threshold key of a certificate authority (CA), managed or not.
  * @module
  */
 
 import { randomBytes } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
-import { DAY_MS } from '../../../ca/types.ts';
-import { type Validity, validityFrom } from '../../../ca/x509/fields.ts';
 import { newSerial } from '../../../ca/x509/serial.ts';
 import type { SigningKey } from '../../../formats/types.ts';
-import { encodeSigned, publicKeyInfo } from '../../../formats/x509-key.ts';
+import { publicKeyInfo } from '../../../formats/x509-key.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -26,8 +24,6 @@ export interface CaKey extends SigningKey {
   readonly view: KeyView;
   /** Requests a threshold signature, and verifies it. */
   rawSign(message: Uint8Array): Promise<Uint8Array>;
-  /** Requests a threshold signature, and returns the complete certificate, list or request. */
-  sign(body: Uint8Array): Promise<Uint8Array>;
 }
 
 /** @throws NOT_SUPPORTED unless TLS software accepts the key's suite. */
@@ -59,10 +55,7 @@ export async function findCaKey(context: Context, key: string, meta?: string): P
     client,
     view,
     rawSign,
-    sign: async (body) => encodeSigned(signingKey, body, await rawSign(body)),
   };
 }
-
-export const validFor = (days: number): Validity => validityFrom(Date.now(), days * DAY_MS);
 
 export const randomSerial = (): Uint8Array => newSerial({ bytes: randomBytes });

@@ -3,9 +3,9 @@
  * @module
  */
 
-import { BzzzError } from '../../../base/errors.ts';
 import type { AuthorityView } from '../../../ca/api-schemas.ts';
 import type { FormatKey } from '../../../ca/key/format.ts';
+import { notManaged } from '../../../ca/key/setup.ts';
 import { type ConfirmedCa, managedCaOf } from '../../../client/certificates/confirmed-ca.ts';
 import { caFromJson } from '../../../mpc/ca-json.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -38,14 +38,14 @@ export function asManagedCa({ client, view, rawSign }: CaKey): ManagedCa | undef
   );
 }
 
-/** Returns undefined if the key is not managed. @throws the errors of {@link findCaKey}. */
-export const findManagedCa = async (
+/** @throws NOT_FOUND if the key is not managed, and the errors of {@link findCaKey}. */
+export async function findManagedCa(
   context: Context,
   name: string,
   meta?: string,
-): Promise<ManagedCa | undefined> => asManagedCa(await findCaKey(context, name, meta));
-
-export const requiredUnlessManaged = (option: string, name: string): BzzzError =>
-  new BzzzError('BAD_USAGE', `required option '${option}' not specified`, {
-    why: `key ${name} is not a managed CA, so there is no default`,
-  });
+): Promise<ManagedCa> {
+  const key = await findCaKey(context, name, meta);
+  const ca = asManagedCa(key);
+  if (ca === undefined) throw notManaged(key.name);
+  return ca;
+}

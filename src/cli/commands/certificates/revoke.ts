@@ -1,268 +1,225 @@
 /**
- * Implements `cert revoke` for unmanaged keys. Under the file's lock, it merges the certificate
- * revocation list (CRL) with the cluster's copy, adds serial numbers, increments the CRL number and
- * has the result signed. If another writer came first, it discards the result and starts again.
+ * Implements `cert revoke`.
  * @module
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
-import { backoff } from '../../../base/backoff.ts';
-import { toHex } from '../../../base/bytes.ts';
 import { counted } from '../../../base/counted.ts';
-import { BzzzError } from '../../../base/errors.ts';
-import { LIMITS } from '../../../base/limits.ts';
-import { limitText } from '../../../base/size-text.ts';
-import { isInterchangeable } from '../../../ca/x509/chain.ts';
-import { unmanagedCrlMessage } from '../../../ca/x509/crl.ts';
-import {
-  authorityKeyId,
-  certifiedKeyId,
-  extensionOf,
-  subjectText,
-  timeText,
-} from '../../../ca/x509/fields.ts';
-import { isSameName } from '../../../ca/x509/names.ts';
-import {
-  DAMAGED,
-  decodeOne,
-  invalidFile,
-  replaceList,
-  type SignedCertificate,
-  signatureProblem,
-} from '../../../ca/x509/pem.ts';
-import { DerReader, der, readSequence, TAG } from '../../../formats/der.ts';
-import { decode } from '../../../formats/x509-crl.ts';
-import { EXTENSION } from '../../../formats/x509-ids.ts';
-import { encodeTime, type RevocationList } from '../../../formats/x509-parts.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { decodeList } from '../../../ca/key/format.ts';
+import { readList, type SignedList } from '../../../ca/state/revocations.ts';
+import { DAY_MS, ROUTINE_REASONS } from '../../../ca/types.ts';
+import { WARN_AT } from '../../../ca/warning-thresholds.ts';
+import { timeText } from '../../../ca/x509/fields.ts';
+import { replaceList } from '../../../ca/x509/pem.ts';
+import { withoutFakes } from '../../../client/certificates/confirmed-ca.ts';
+import { findCertificates, type Listing } from '../../../client/certificates/inventory.ts';
+import { reportedCas, searchProblems, targetOf } from '../../../client/certificates/revoker.ts';
 import type { Context } from '../../terminal/context.ts';
+import { oneOf } from '../../terminal/input.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
-import { type CaKey, validFor } from './ca-key.ts';
-import { ClusterCopy } from './cluster-copy.ts';
-import { type Authority, findAuthority, type IssuerOptions } from './issuer.ts';
-import { integerBytes, issuedIn, parseSerials, rejectOwnSerial, serialHex } from './serials.ts';
-import { printSummary, readBytes, readCertificates } from './x509-files.ts';
+import { fields, visible } from '../../terminal/text.ts';
+import { findManagedCa, type ManagedCa } from './managed.ts';
+import { revokeTargets } from './revoke-targets.ts';
+import { type CertificateFile, namedTargets, readCertificateFile } from './serials.ts';
+import { readBytes } from './x509-files.ts';
 
-export interface RevokeOptions extends IssuerOptions {
-  readonly crl: string;
-  readonly serial?: readonly string[];
+export interface RevokeFlags {
+  readonly ca?: string;
+  readonly crl?: string;
   readonly create?: boolean;
-  readonly reset?: boolean;
-  readonly days: number;
+  readonly serial?: readonly string[];
+  readonly name?: readonly string[];
+  readonly user?: readonly string[];
+  readonly reason?: string;
+  readonly meta?: string;
 }
 
-const CRL = 'revocation list';
-/** Only writers of other files compete, and one of them wins each round. */
-const RETRY = { attempts: 20, firstMs: 50, maxMs: 3_000 } as const;
-
-/** Returns undefined if the file does not exist. */
-export const readListFile = (context: Context, path: string): Promise<Uint8Array | undefined> =>
-  readBytes(context, path, CRL).catch((thrown: unknown) => {
-    if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return undefined;
-    throw thrown;
+/** Other CAs' commands take a serial number or a name in place of the file. */
+function explainMissing(thrown: unknown): never {
+  const { code, message } = toBzzzError(thrown);
+  if (code !== 'NOT_FOUND') throw thrown;
+  throw new BzzzError(code, message, {
+    why: 'no such file or directory',
+    hint: 'check the path, or use --ca KEY with --serial NUMBER or --name NAME',
   });
+}
+
+const usage = (message: string, hint: string): BzzzError =>
+  new BzzzError('BAD_USAGE', message, { hint });
 
 /** A missing file is an error, because clients would keep reading the list at the right path. */
-export function checkListFile(
-  { crl, create }: Pick<RevokeOptions, 'crl' | 'create'>,
-  exists: boolean,
-): void {
-  if (exists && create === true) {
-    throw new BzzzError('CONFLICT', `${crl} already exists`, {
-      hint: 'remove --create to update the list',
-    });
-  }
-  if (!exists && create !== true) {
-    throw new BzzzError('NOT_FOUND', `revocation list ${crl} not found`, {
+async function checkListFile(context: Context, path: string, create: boolean): Promise<void> {
+  const bytes = await readBytes(context, path, 'revocation list').catch((thrown: unknown) => {
+    if (toBzzzError(thrown).code !== 'NOT_FOUND') throw thrown;
+    if (create) return undefined;
+    throw new BzzzError('NOT_FOUND', `revocation list ${path} not found`, {
       hint: 'check the path, or add --create to create the file',
     });
-  }
-}
-
-interface VerifiedList extends RevocationList {
-  /** The encoded entries, keyed by {@link serialHex}. */
-  readonly entries: ReadonlyMap<string, Uint8Array>;
-  readonly number: bigint;
-  /** The first of the CA certificates that has the list's issuer as its subject. */
-  readonly ca: SignedCertificate;
-}
-
-/** @throws BAD_USAGE unless the key signed the list under the name of one of `cas`. */
-function verifiedList(
-  file: Uint8Array,
-  path: string,
-  key: CaKey,
-  cas: readonly SignedCertificate[],
-): VerifiedList {
-  const foreign = (why: string): BzzzError =>
-    new BzzzError('BAD_USAGE', `${path} is not a revocation list of key ${key.name}`, {
-      why,
-      hint: 'specify the latest list that `bzzz cert revoke` wrote for this CA',
-    });
-  const signed = decodeOne(file, path, CRL);
-  if (signatureProblem(signed, key.publicKey) !== undefined) {
-    throw foreign('it was modified, or another key signed it');
-  }
-  const list = decode({ ...key, message: signed.body });
-  const revoked = readSequence(list?.revoked ?? der(TAG.sequence), Number.POSITIVE_INFINITY);
-  if (list === undefined || revoked === undefined) throw invalidFile(path, CRL, DAMAGED);
-  const ca = cas.find(({ subject }) => isSameName(subject, list.issuer));
-  if (ca === undefined) throw foreign(`its issuer is ${subjectText(list.issuer)}`);
-  const serialOf = (entry: Uint8Array): string => serialHex(new DerReader(entry).any().content);
-  const number = new DerReader(extensionOf(list, EXTENSION.crlNumber) ?? new Uint8Array());
-  return {
-    ...list,
-    entries: new Map(revoked.map(({ content, encoded }) => [serialOf(content), encoded])),
-    number: BigInt(`0x0${toHex(number.content(TAG.integer))}`),
-    ca,
-  };
-}
-
-/** What stays the same in every attempt. */
-interface Revocation {
-  readonly options: RevokeOptions;
-  readonly key: CaKey;
-  readonly ca: SignedCertificate;
-  readonly serials: readonly Uint8Array[];
-}
-
-/** Builds the next list from the file's list and the cluster's. */
-function nextList(
-  { options, key, ca, serials }: Revocation,
-  local: VerifiedList | undefined,
-  stored: readonly VerifiedList[],
-) {
-  const earlier = [...stored, ...(local === undefined ? [] : [local])];
-  const known = new Map(earlier.flatMap((list) => [...list.entries]));
-  const entries = new Map(options.reset === true ? [] : known);
-  const restored = entries.size - (local?.entries.size ?? 0);
-  const validity = validFor(options.days);
-  const added: string[] = [];
-  for (const serial of serials) {
-    const id = serialHex(serial);
-    if (entries.has(id)) continue;
-    const entry = der(TAG.sequence, der(TAG.integer, serial), encodeTime(validity.from));
-    entries.set(id, known.get(id) ?? entry);
-    added.push(id);
-  }
-  const number = earlier.reduce((max, list) => (list.number > max ? list.number : max), 0n) + 1n;
-  const updated = [
-    authorityKeyId(certifiedKeyId(ca)),
-    { id: EXTENSION.crlNumber, critical: false, value: der(TAG.integer, integerBytes(number)) },
-  ];
-  const kept = local?.extensions.filter(({ id }) => updated.every((one) => one.id !== id)) ?? [];
-  const list = { ...validity, issuer: ca.subject, extensions: [...updated, ...kept] };
-  const body = unmanagedCrlMessage(key, list, [...entries.values()]);
-  // Holders do not parse larger messages.
-  if (body.length > LIMITS.signMessageBytes) {
-    throw new BzzzError('TOO_LARGE', `the revocation list is too long: ${entries.size} entries`, {
-      why: `a list can have at most ${limitText(LIMITS.signMessageBytes)}`,
-      hint: 'start again with --reset, and revoke only the certificates that have not expired',
-    });
-  }
-  const dropped = [...known.keys()].filter((id) => !entries.has(id)).length;
-  const warnings = [
-    ...(restored > 0
-      ? [`${options.crl} lacked ${counted(restored, 'revocation')}, now added from the cluster`]
-      : []),
-    ...(dropped > 0 ? [`--reset discarded ${counted(dropped, 'revocation')}`] : []),
-  ];
-  return { body, added, entries: entries.size, number, until: validity.until, warnings };
-}
-
-/**
- * Makes one attempt, while the file is locked.
- * @param added collects the new serial numbers, because a failed attempt may have saved them in the
- * cluster.
- * @returns undefined if the cluster's copy or the file changed in the meantime.
- */
-async function publish(
-  revocation: Revocation,
-  before: Uint8Array | undefined,
-  write: (bytes: Uint8Array) => Promise<void>,
-  added: Set<string>,
-) {
-  const { options, key, ca } = revocation;
-  checkListFile(options, before !== undefined);
-  const verify = (bytes: Uint8Array): VerifiedList => verifiedList(bytes, options.crl, key, [ca]);
-  const local = before && verify(before);
-  const copy = new ClusterCopy(key.client, key.publicKey, ca.subject);
-  const stored = await copy.read((bytes) => {
-    try {
-      return verify(bytes);
-    } catch {
-      return undefined; // `read` warns about it
-    }
   });
-  const list = nextList(revocation, local, stored.lists);
-  const signed = await key.sign(list.body);
-  try {
-    const notSaved = await copy.write(signed, stored.heads);
-    for (const serial of list.added) added.add(serial);
-    await write(replaceList(before, signed));
-    return { ...list, warnings: [...stored.warnings, ...list.warnings, ...notSaved] };
-  } catch (thrown) {
-    if (thrown instanceof BzzzError && thrown.code === 'CONFLICT') return undefined;
-    throw thrown;
-  }
+  if (bytes === undefined || !create) return;
+  throw new BzzzError('CONFLICT', `${path} already exists`, {
+    hint: 'remove --create to update the list',
+  });
 }
 
-const otherNameWarnings = ({ key, file, usable }: Authority, ca: SignedCertificate): string[] =>
-  usable
-    .filter((other) => !isInterchangeable(other, ca))
-    .map(
-      ({ subject }) =>
-        `${file} also certifies key ${key.name} as "${subjectText(subject)}", with a different name or key identifier; the list does not apply under it`,
-    );
+/** Any member can give a CA any subject, so only the signature identifies the issuer. */
+async function issuerOf(context: Context, { path, encoded }: CertificateFile): Promise<ManagedCa> {
+  const client = await context.client({ waitForStart: true });
+  const { keyIds } = await reportedCas(client);
+  const issuers: ManagedCa[] = [];
+  const errors: unknown[] = [];
+  for (const keyId of keyIds) {
+    const ca = await findManagedCa(context, keyId).catch((error) => void errors.push(error));
+    if (ca && encoded.some((one) => ca.format.verifyCertificate(one))) issuers.push(ca);
+  }
+  const real = await withoutFakes(
+    client,
+    issuers.map(({ key }) => key.keyId),
+  );
+  const [issuer, other] = issuers.filter(({ key }) => real.includes(key.keyId));
+  if (other) throw usage(`${path} has certificates of several CAs`, 'select one with --ca');
+  if (issuer) return issuer;
+  const hint = 'list the CAs with `bzzz cert ls`, or convert the key with `bzzz cert adopt KEY`';
+  throw errors[0] ?? usage(`${path} was not issued by a managed CA that you can use`, hint);
+}
 
-export async function revokeUnmanaged(
-  context: Context,
-  key: CaKey,
-  files: readonly string[],
-  options: RevokeOptions,
-): Promise<void> {
-  const path = options.crl;
-  const typed = parseSerials(options.serial ?? []);
-  // This first read only selects the CA certificate.
-  const file = await readListFile(context, path);
-  const authority = await findAuthority(context, options, 'cRLSign', key);
-  const { usable } = authority;
-  const ca = file === undefined ? usable[0] : verifiedList(file, path, key, usable).ca;
-  rejectOwnSerial(typed, key, authority.all);
-  const sources = [typed];
-  for (const one of files)
-    sources.push(issuedIn(await readCertificates(context, one), one, key, ca.subject));
-  const revocation = { options, key, ca, serials: sources.flatMap(({ serials }) => serials) };
-
-  const added = new Set<string>();
-  const hint = 'check the path given to --crl';
-  const attempt = () =>
-    updateOutput(context, path, { hint }, (before, write) =>
-      publish(revocation, before, write, added),
-    );
-  let list = await attempt();
-  for (let count = 1; list === undefined; count++) {
-    if (count === RETRY.attempts) {
-      throw new BzzzError('CONFLICT', `${path} was not updated`, {
-        why: `the list changed ${count} times while it was being signed`,
-        hint: 'run the command again',
+/** @throws NOT_FOUND if a name or user certainly has no certificate, because it may be mistyped. */
+async function search({ client, key }: ManagedCa, options: RevokeFlags): Promise<Listing[]> {
+  const listings: Listing[] = [];
+  for (const option of ['name', 'user'] as const) {
+    for (const value of options[option] ?? []) {
+      const filter = { [option]: value.trim(), expiresAfter: Date.now() };
+      const listing = await findCertificates(client, key.keyId, filter);
+      listings.push(listing);
+      if (listing.entries.length > 0 || !listing.isComplete) continue;
+      const message = `CA ${key.name} has no unexpired certificate for --${option} ${value}`;
+      throw new BzzzError('NOT_FOUND', message, {
+        why: 'nothing was revoked',
+        hint: `run \`bzzz cert ls --ca ${key.name}\` to list the certificates`,
       });
     }
-    context.inform('another command changed the list; signing it again');
-    await sleep(Math.random() * backoff(count, RETRY.firstMs, RETRY.maxMs));
-    list = await attempt();
   }
+  return listings;
+}
 
-  const repeated = new Set(revocation.serials.map(serialHex).filter((one) => !added.has(one)));
-  printSummary(context, path, {
-    added: [...added],
-    entries: list.entries,
+function listIn({ key, format }: ManagedCa, bytes: Uint8Array, path: string): SignedList {
+  const list = readList(format, decodeList(key.ca.kind, bytes, path));
+  if (list !== undefined) return list;
+  const hint = 'specify an unmodified list of this CA, or a new file with --create';
+  throw usage(`${path} is not a revocation list of CA ${key.name}`, hint);
+}
+
+async function revoke(
+  context: Context,
+  ca: ManagedCa,
+  files: readonly CertificateFile[],
+  options: RevokeFlags,
+): Promise<void> {
+  const { crl, meta } = options;
+  const reason = ROUTINE_REASONS.find((one) => one === options.reason);
+  const named = await namedTargets(ca, files, options.serial ?? []);
+  const listings = await search(ca, options);
+  const found = listings.flatMap(({ entries }) => entries);
+  const targets = [...named.targets, ...found.filter((one) => !one.isDisputed).map(targetOf)];
+  const update = (path: string) =>
+    updateOutput(
+      context,
+      path,
+      { hint: 'check the path given to --crl' },
+      async (before, write) => {
+        const merge = before && listIn(ca, before, path);
+        const result = await revokeTargets(context, ca, targets, { meta, merge, reason });
+        const { encoded } = result.list;
+        await write(ca.format.x509 ? replaceList(before, encoded) : encoded);
+        return result;
+      },
+    );
+  const result = await (crl ? update(crl) : revokeTargets(context, ca, targets, { meta, reason }));
+
+  const { list, added, lacking, copy } = result;
+  const revoked = [...new Set(targets.map(({ serial }) => serial))];
+  const warnings = [
+    ...named.warnings,
+    ...named.targets.flatMap(({ serial }) =>
+      added.includes(serial) ? [] : `serial number ${serial} was already revoked`,
+    ),
+    ...(reason && ca.format.x509 && added.length < revoked.length
+      ? ['--reason does not apply to certificates that were already revoked']
+      : []),
+    ...named.typed
+      .filter((serial) => result.unknown.includes(serial))
+      .map(
+        (serial) =>
+          `serial number ${serial} is not in the inventory; check that it is complete and in ${ca.format.x509 ? 'hex' : 'decimal'}`,
+      ),
+    ...(Date.now() - list.from > WARN_AT.listAgeDays * DAY_MS
+      ? [
+          `the list was not renewed since ${timeText(list.from)}, and expires at ${timeText(list.until)}; run \`bzzz doctor\` on the holders`,
+        ]
+      : []),
+    ...result.warnings,
+  ];
+  context.warn(warnings);
+  const disputed = found.filter(({ serial }) => !result.isRevoked(serial));
+  const isComplete = listings.every((listing) => listing.isComplete);
+  const problems = searchProblems(ca, isComplete, disputed);
+  if (problems.length > 0) {
+    const message = `revoked ${counted(revoked.length, 'certificate')}, but others may match`;
+    throw new BzzzError(isComplete ? 'CONFLICT' : 'NO_QUORUM', message, {
+      why: problems.join('; '),
+      hint: 'run the command again when all hosts are online',
+      details: { revoked, disputed: disputed.map(({ serial }) => serial), warnings },
+    });
+  }
+  if (reason === undefined && added.length > 0 && ca.format.x509)
+    context.inform(
+      'give each server a new private key: the CA refuses the old one only until its revoked certificate expires',
+    );
+  const facts = {
+    ca: ca.key.name,
+    added,
+    entries: list.entries.size,
     number: String(list.number),
     expires: timeText(list.until),
-    warnings: [
-      ...sources.flatMap(({ warnings }) => warnings),
-      ...[...repeated].map((serial) => `serial number ${serial} was already revoked`),
-      ...otherNameWarnings(authority, ca),
-      ...list.warnings,
-    ],
-  });
+    copy,
+  };
+  const rows = Object.entries(facts).map(([name, value]): [string, string] => [
+    name,
+    [value].flat().join(', ') || 'none',
+  ]);
+  context.result(
+    { ...facts, revoked, lacking, file: crl, warnings },
+    () => fields(rows) + (crl ? `written to ${visible(crl)}\n` : ''),
+    () => (crl ? [crl] : revoked),
+  );
+}
+
+export async function revokeCommand(
+  context: Context,
+  paths: readonly string[],
+  options: RevokeFlags,
+): Promise<void> {
+  const { ca: key, crl, name = [], user = [], serial = [] } = options;
+  const selectors = [...name, ...user];
+  if (options.reason !== undefined)
+    oneOf('--reason', [...ROUTINE_REASONS, 'keyCompromise', 'unspecified'])(options.reason);
+  if (crl === '-' || crl === '')
+    throw usage('--crl must be a file', 'specify the path of the list');
+  if (selectors.some((text) => text.trim() === ''))
+    throw usage('--name and --user cannot be empty', 'check for an unset shell variable');
+  if (crl !== undefined) await checkListFile(context, crl, options.create === true);
+  else if (options.create) throw usage('--create needs --crl', 'specify the path of the list');
+  else if (paths.length + serial.length + selectors.length === 0)
+    throw usage(
+      'nothing to revoke',
+      'specify a certificate file, --serial, --name, --user or --crl',
+    );
+
+  const named = key === undefined ? undefined : await findManagedCa(context, key, options.meta);
+  const files: CertificateFile[] = [];
+  for (const path of paths)
+    files.push(await readCertificateFile(context, path).catch(explainMissing));
+  const ca = named ?? (files[0] && (await issuerOf(context, files[0])));
+  if (ca === undefined) throw usage('no CA was specified', 'add --ca KEY, or a certificate file');
+  return revoke(context, ca, files, options);
 }

@@ -5,21 +5,31 @@
  */
 import { equalBytes, toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import type { Serial } from '../../../ca/types.ts';
 import { isCa, isLegacyRoot } from '../../../ca/x509/chain.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { isSameName } from '../../../ca/x509/names.ts';
-import { type SignedCertificate, signatureProblem } from '../../../ca/x509/pem.ts';
+import {
+  decodeCertificates,
+  type SignedCertificate,
+  signatureProblem,
+} from '../../../ca/x509/pem.ts';
+import { caPublicKey, isX509Key, type X509Key } from '../../../ca/x509/templates.ts';
+import type { Target } from '../../../client/certificates/revoker.ts';
 import { DerReader, derInteger, TAG } from '../../../formats/der.ts';
-import type { CaKey } from './ca-key.ts';
+import { pastedText } from '../../../formats/files/pasted-text.ts';
+import type { Context } from '../../terminal/context.ts';
+import type { ManagedCa } from './managed.ts';
+import { readBytes } from './x509-files.ts';
 
-export interface Serials {
+interface Serials {
   /** The contents of DER integers. */
   readonly serials: readonly Uint8Array[];
   readonly warnings: readonly string[];
 }
 
 /** Returns the content of the DER integer for a non-negative number. */
-export function integerBytes(value: bigint): Uint8Array {
+function integerBytes(value: bigint): Uint8Array {
   const digits = value.toString(16);
   const bytes = Buffer.from(digits.padStart(digits.length + (digits.length % 2), '0'), 'hex');
   return new DerReader(derInteger(bytes)).content(TAG.integer);
@@ -37,7 +47,7 @@ const MAX_AMBIGUOUS_DIGITS = 42;
 const MAX_GROUP_DIGITS = 8;
 
 /** Accepts the spellings that OpenSSL, keytool, Windows and browsers display. */
-function parseSerial(text: string, warnings: string[], hasInventory: boolean): Uint8Array {
+function parseSerial(text: string, warnings: string[]): Uint8Array {
   const invalid = (hint: string): BzzzError =>
     new BzzzError('BAD_USAGE', `invalid value ${JSON.stringify(text)} for --serial`, { hint });
   // Text that is copied from the Windows certificate dialog starts with an invisible character.
@@ -65,41 +75,33 @@ function parseSerial(text: string, warnings: string[], hasInventory: boolean): U
       `if the number is decimal, specify 0x${BigInt(typed).toString(16)}; if it is hex, add the prefix 0x`,
     );
   }
-  if (hasInventory) return integerBytes(value);
-  const doubt = mayBeDecimal ? 'it is complete and in hex, not decimal' : 'it is complete';
-  warnings.push(
-    `--serial ${typed} is not a serial number that \`bzzz cert issue\` creates; check that ${doubt}`,
-  );
   return integerBytes(value);
 }
 
-export const splitSerials = (values: readonly string[]): readonly string[] =>
+const splitSerials = (values: readonly string[]): readonly string[] =>
   values.flatMap((value) => value.replace(/,\s*$/, '').split(','));
 
 /**
  * Parses the values of `--serial`, each a comma-separated list.
- * @param options.hasInventory whether the CA itself will report unknown serial numbers.
  * @throws BAD_USAGE, also for an empty value, such as an unset shell variable.
  */
-export function parseSerials(values: readonly string[], { hasInventory = false } = {}): Serials {
+export function parseSerials(values: readonly string[]): Serials {
   const warnings: string[] = [];
-  const serials = splitSerials(values).map((text) => parseSerial(text, warnings, hasInventory));
+  const serials = splitSerials(values).map((text) => parseSerial(text, warnings));
   return { serials, warnings };
 }
-
-type Signer = Pick<CaKey, 'name' | 'publicKey'>;
 
 const notRevocable = 'a CA certificate can be revoked only by the CA above it';
 
 /** @throws BAD_USAGE if a serial number is that of the key's own CA certificate. */
-export function rejectOwnSerial(
+function rejectOwnSerial(
   { serials }: Serials,
-  key: Signer,
+  key: X509Key,
   all: readonly SignedCertificate[],
 ): void {
   const own = all.find(
     ({ publicKey, serial }) =>
-      equalBytes(publicKey, key.publicKey) && serials.some((one) => equalBytes(one, serial)),
+      equalBytes(publicKey, caPublicKey(key)) && serials.some((one) => equalBytes(one, serial)),
   );
   if (own === undefined) return;
   throw new BzzzError(
@@ -114,25 +116,23 @@ export function rejectOwnSerial(
 
 /**
  * Returns the certificates in a file that the key signed. The file may also contain their chain.
- * @param listIssuer the name in the revocation list.
  * @throws BAD_USAGE if there is none, or if the list cannot revoke some other certificate in the file.
  */
-export function issuedIn(
+function issuedIn(
   all: readonly SignedCertificate[],
   path: string,
-  key: Signer,
-  listIssuer: Uint8Array,
-): Serials & { readonly issued: readonly SignedCertificate[] } {
+  key: X509Key,
+): { readonly issued: readonly SignedCertificate[]; readonly warnings: readonly string[] } {
   const nameOf = ({ subject, serial }: SignedCertificate): string =>
     `"${subjectText(subject)}" (serial number ${serialHex(serial)})`;
   const isOwnRoot = (one: SignedCertificate): boolean =>
-    equalBytes(one.publicKey, key.publicKey) && isSameName(one.subject, one.issuer);
+    equalBytes(one.publicKey, caPublicKey(key)) && isSameName(one.subject, one.issuer);
   const issued = all.filter(
-    (one) => !isOwnRoot(one) && signatureProblem(one, key.publicKey) === undefined,
+    (one) => !isOwnRoot(one) && signatureProblem(one, caPublicKey(key)) === undefined,
   );
   if (issued.length === 0) {
     throw new BzzzError('BAD_USAGE', `${path} contains no certificate issued by key ${key.name}`, {
-      hint: `check --ca and --ca-cert; ${notRevocable}`,
+      hint: `check --ca; ${notRevocable}`,
     });
   }
   const others = all.filter((one) => !issued.includes(one));
@@ -148,11 +148,11 @@ export function issuedIn(
     );
   }
   // Verifiers look for a certificate only in the lists that have the name of its issuer.
-  const renamed = issued.find(({ issuer }) => !isSameName(issuer, listIssuer));
+  const renamed = issued.find(({ issuer }) => !isSameName(issuer, key.ca.subject));
   if (renamed !== undefined) {
     throw new BzzzError('BAD_USAGE', `${path} was issued under another name of key ${key.name}`, {
-      why: `its issuer is "${subjectText(renamed.issuer)}", so a list from "${subjectText(listIssuer)}" has no effect on it`,
-      hint: 'specify the CA certificate with that name in --ca-cert, and its own list in --crl',
+      why: `its issuer is "${subjectText(renamed.issuer)}", so a list from "${subjectText(key.ca.subject)}" has no effect on it`,
+      hint: 'a CA has one name; make clients stop trusting its certificate with the other name',
     });
   }
   const warnings = [
@@ -164,5 +164,102 @@ export function issuedIn(
           `${nameOf(one)} in ${path} already expired at ${timeText(one.until)}; any renewed certificate is still valid`,
       ),
   ];
-  return { issued, serials: issued.map(({ serial }) => serial), warnings };
+  return { issued, warnings };
+}
+
+export interface CertificateFile {
+  readonly path: string;
+  readonly bytes: Uint8Array;
+  /** The file's certificates, in DER or as OpenSSH blobs. */
+  readonly encoded: readonly Uint8Array[];
+}
+
+interface Named {
+  readonly targets: readonly Target[];
+  readonly warnings: readonly string[];
+}
+
+export async function readCertificateFile(
+  context: Context,
+  path: string,
+): Promise<CertificateFile> {
+  const bytes = await readBytes(context, path, 'certificate');
+  const lines = pastedText(bytes).matchAll(/-cert-v01@openssh\.com\s+(AAAA[\w+/=]+)/g);
+  const ssh = Array.from(lines, ([, base64 = '']) => Buffer.from(base64, 'base64'));
+  const encoded = ssh.length > 0 ? ssh : decodeCertificates(bytes, path).map((one) => one.encoded);
+  return { path, bytes, encoded };
+}
+
+function targetsIn({ key, format }: ManagedCa, { path, bytes, encoded }: CertificateFile): Named {
+  const leafOf = (certificate: Uint8Array) => {
+    const message = format.verifyCertificate(certificate);
+    return message && format.readLeaf(message);
+  };
+  if (isX509Key(key)) {
+    const { issued, warnings } = issuedIn(decodeCertificates(bytes, path), path, key);
+    const targets = issued.map((one) => ({
+      serial: serialHex(one.serial),
+      certificate: leafOf(one.encoded) && one.encoded,
+    }));
+    return { targets, warnings };
+  }
+  const warnings: string[] = [];
+  const targets = encoded.map((certificate) => {
+    const leaf = leafOf(certificate);
+    if (leaf === undefined) {
+      const message = `${path} contains a certificate that CA ${key.name} did not issue`;
+      throw new BzzzError('BAD_USAGE', message, {
+        hint: 'check --ca, and that the file is complete',
+      });
+    }
+    if (leaf.until < Date.now())
+      warnings.push(
+        `serial number ${leaf.serial} in ${path} already expired at ${timeText(leaf.until)}`,
+      );
+    return { serial: leaf.serial, certificate };
+  });
+  return { targets, warnings };
+}
+
+/** Accepts the spellings of `ssh-keygen -L`, of sshd's log and of a KRL specification. */
+function sshSerial(text: string): Serial {
+  const typed = text.replaceAll(/\p{Cf}/gu, '').trim();
+  const digits = /^\(?(?:serial[:= ]\s*)?(\d{1,20}|0x[\da-f]{1,16})\)?$/i.exec(typed)?.[1];
+  if (digits !== undefined) return String(BigInt(digits));
+  throw new BzzzError('BAD_USAGE', `invalid value ${JSON.stringify(text)} for --serial`, {
+    hint: 'specify the serial number in decimal, as printed by `ssh-keygen -L`',
+  });
+}
+
+async function typedSerials({ client, key }: ManagedCa, values: readonly string[]) {
+  if (!isX509Key(key) || values.length === 0)
+    return { typed: splitSerials(values).map(sshSerial), warnings: [] };
+  const parsed = parseSerials(values);
+  const { chain } = await client.unchecked('GET /v1/ca/{key}', { path: { key: key.keyId } });
+  const all = chain ? decodeCertificates(Buffer.from(chain.pem), "the CA's chain") : [];
+  rejectOwnSerial(parsed, key, all);
+  return { typed: parsed.serials.map(serialHex), warnings: parsed.warnings };
+}
+
+/** Returns the certificates in the files and in the values of `--serial`. @throws BAD_USAGE. */
+export async function namedTargets(
+  ca: ManagedCa,
+  files: readonly CertificateFile[],
+  values: readonly string[],
+): Promise<Named & { readonly typed: readonly Serial[] }> {
+  const { typed, warnings } = await typedSerials(ca, values);
+  const inFiles = files.map((file) => targetsIn(ca, file));
+  const targets = [
+    ...inFiles.flatMap((one) => one.targets),
+    ...typed.map((serial) => ({ serial })),
+  ];
+  const invalid = targets.find(({ serial }) => !ca.format.isSerial(serial));
+  if (invalid !== undefined) {
+    throw new BzzzError('BAD_USAGE', `serial number ${invalid.serial} cannot be revoked`, {
+      hint: ca.format.x509
+        ? 'specify a serial number of at most 20 bytes'
+        : 'OpenSSH revokes only serial numbers from 1 to 2^64 - 1; revoke the public key on each server instead',
+    });
+  }
+  return { targets, typed, warnings: [...warnings, ...inFiles.flatMap((one) => one.warnings)] };
 }

@@ -104,9 +104,9 @@ export async function issueSsh(context: Context, name: string, options: SshOptio
       ? await AgentKey.create(context.io.env.SSH_AUTH_SOCK)
       : await existingKey(context, options.publicKey, options.out);
   const ca = await findManagedCa(context, name, options.meta);
-  if (ca?.key.ca.kind !== 'ssh') {
-    throw new BzzzError('BAD_REQUEST', `key ${name} is not a managed SSH CA`, {
-      hint: 'create one with `bzzz cert init NAME --principals deploy --max 8h`, or convert a key with `bzzz cert adopt KEY`',
+  if (ca.key.ca.kind !== 'ssh') {
+    throw new BzzzError('BAD_REQUEST', `key ${name} is an X.509 CA`, {
+      hint: `use \`bzzz cert issue --ca ${name} --csr FILE\`, or create an SSH CA with \`bzzz cert init NAME --principals deploy --max 8h\``,
     });
   }
   const { identity, userExpiresMs, rules } = await requester(context, ca);
