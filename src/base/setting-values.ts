@@ -28,24 +28,10 @@ export interface ValueType<T> {
 /** The placeholder that is shown instead of a secret value. */
 export const HIDDEN = '[hidden]';
 
-/** Quote pairs that shells, unit files, env files and word processors leave around a value. */
-const QUOTES: ReadonlyMap<string, string> = new Map([
-  ['"', '"'],
-  ["'", "'"],
-  ['\u201c', '\u201d'],
-  ['\u201e', '\u201c'],
-  ['\u2018', '\u2019'],
-  ['\u201a', '\u2018'],
-  ['\u00ab', '\u00bb'],
-]);
-
-/** Trims whitespace and removes one pair of enclosing quotes. */
+/** Trims whitespace, and removes the enclosing quotes that unit files and env files can leave. */
 export function unquoted(value: string): string {
   const text = value.trim();
-  const inner = text.slice(1, -1);
-  const [open = '', close] = [text[0], QUOTES.get(text[0] ?? '')];
-  const isQuoted = text.length > 1 && close !== undefined && text.endsWith(close);
-  return isQuoted && !inner.includes(open) && !inner.includes(close) ? inner.trim() : text;
+  return /^(?:"[^"]*"|'[^']*')$/.test(text) ? text.slice(1, -1).trim() : text;
 }
 
 /** Returns a string or a number as unquoted text. */

@@ -39,9 +39,9 @@ export function withSetting(file: ParsedFile, name: string, value: string): stri
     const more = top.items.length === 0 ? '' : ', ';
     return `${text.slice(0, at)}${name}: ${written}${more}${text.slice(at)}`;
   }
-  const end = /\r\n?|\n/.exec(text)?.[0] ?? '\n';
+  const end = /\r?\n/.exec(text)?.[0] ?? '\n';
   const line = `${indentOf(text, top)}${name}: ${written}${end}`;
-  const commented = `^#\\s?${name.replaceAll('.', '\\.')}:.*(?:\\r\\n?|\\n|$)`;
+  const commented = `^#\\s?${name.replaceAll('.', '\\.')}:.*(?:\\r?\\n|$)`;
   const template = new RegExp(commented, 'm').exec(text);
   const at = template === null ? text.length : template.index + template[0].length;
   const before = text.slice(0, at);
@@ -73,7 +73,7 @@ function withValue(text: string, pair: Pair, written: string): string {
   const gap = /[\s]$/.test(text.slice(0, start)) ? '' : ' ';
   // The range of a multi-line block scalar includes its final line break.
   const rest = text.slice(start, end);
-  const lineBreak = /(?:\r\n?|\n)$/.exec(rest)?.[0] ?? '';
+  const lineBreak = /\r?\n$/.exec(rest)?.[0] ?? '';
   return `${text.slice(0, start)}${gap}${written}${lineBreak}${text.slice(end)}`;
 }
 
@@ -107,7 +107,7 @@ const endOf = (pair: Pair): number =>
 /** Extends a range to whole lines. */
 function linesOf(text: string, [from, to]: TextRange): TextRange {
   const before = /[^\r\n]*$/.exec(text.slice(0, from))?.[0] ?? '';
-  const after = /^[^\r\n]*(?:\r\n?|\n|$)/.exec(text.slice(to))?.[0] ?? '';
+  const after = /^[^\r\n]*(?:\r?\n|$)/.exec(text.slice(to))?.[0] ?? '';
   return [from - before.length, /[\r\n]$/.test(text.slice(0, to)) ? to : to + after.length];
 }
 

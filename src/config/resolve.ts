@@ -214,14 +214,15 @@ function fromFile(
   empty: Map<SettingKey, string>,
 ): Map<SettingKey, SourcedValue> {
   const given = new Map<SettingKey, SourcedValue>();
-  if (file === undefined || file.root === null || file.root === undefined) return given;
+  if (file === undefined || file.root === undefined) return given;
   const byPath = new Map(
     SETTING_LIST.filter(([key]) => key !== 'configFile').map(([key, s]) => [s.yaml, key] as const),
   );
   const groups = new Set([...byPath.keys()].flatMap(prefixes));
   const addValue = (path: string, inRoot: string | undefined, raw: unknown): void => {
     const full = inRoot === undefined ? path : `${inRoot}.${path}`;
-    const label = `file ${file.path}: ${full}`;
+    // Without a space after the colon, a value is part of its key, and may be secret.
+    const label = `file ${file.path}: ${full.replace(/(?<=[:=]).+/s, '...')}`;
     const key = byPath.get(path);
     if (key === undefined || (inRoot !== undefined && ROOTS.get(inRoot)?.(path) !== true)) {
       const fileKey = [...byPath].find(([, known]) => SETTINGS[known].env === path)?.[0];
@@ -244,6 +245,8 @@ function fromFile(
     }
   };
   const walk = (prefix: string, inRoot: string | undefined, node: unknown): void => {
+    // A section is empty if all its settings are commented out.
+    if (node === null) return;
     if (!(node instanceof Map)) {
       const name = prefix === '' ? inRoot : prefix;
       problems.push(

@@ -215,7 +215,7 @@ class Reader {
 
   #at(node: unknown, { message, why, hint }: BzzzError): BzzzError {
     const offset = isNode(node) ? (node.range?.[0] ?? 0) : 0;
-    const lines = this.#text.slice(0, offset).split(/\r\n?|\n/);
+    const lines = this.#text.slice(0, offset).split('\n');
     const [line, column] = [lines.length, (lines.at(-1)?.length ?? 0) + 1];
     return new BzzzError(
       'BAD_REQUEST',
