@@ -20,10 +20,10 @@
 import { readFile, stat } from 'node:fs/promises';
 import { z } from 'zod';
 import { BzzzError, toBzzzError } from '../src/base/errors.ts';
-import { fileText } from '../src/base/file-text.ts';
+import { fileText, trimmedLines } from '../src/base/file-text.ts';
 import { parseJsonText } from '../src/base/json-text.ts';
-import { pastedLines } from '../src/base/pasted.ts';
 import type { Logger } from '../src/base/ports.ts';
+import { unquoted } from '../src/base/setting-values.ts';
 import { type BootstrapPeer, parseBootstrapPeer } from './peer-address.ts';
 
 /** `nodes` holds the items of the setting, and `file` is the path of a peer list. */
@@ -72,7 +72,7 @@ export async function loadPeers(options: LoadOptions, deps: LoadDeps): Promise<P
     source: 'BZZZ_DHT_BOOTSTRAP_NODES',
   }));
   if (options.file !== undefined) lines.push(...(await readList(options.file, deps.log)));
-  const trimmed = lines.map((line) => ({ ...line, text: pastedLines(line.text).join(' ').trim() }));
+  const trimmed = lines.map((line) => ({ ...line, text: unquoted(line.text) }));
   const services = trimmed.flatMap(({ text }) =>
     text.startsWith(SRV_PREFIX) ? [text.slice(SRV_PREFIX.length)] : [],
   );
@@ -123,7 +123,7 @@ async function readList(file: string, log: LoadDeps['log']): Promise<readonly En
     const { size } = await stat(file);
     if (size > MAX_FILE_BYTES)
       throw new BzzzError('TOO_LARGE', `${file} is too large (${size} bytes)`);
-    const text = fileText(await readFile(file));
+    const text = fileText(await readFile(file), file, 'BAD_CONFIG');
     return /^\s*[[{]/.test(text) && isJson(text) ? fromJson(file, text) : fromLines(file, text);
   } catch (thrown) {
     const { message } = toBzzzError(thrown, 'BAD_CONFIG');
@@ -137,11 +137,11 @@ async function readList(file: string, log: LoadDeps['log']): Promise<readonly En
 
 /** Parses entries that line breaks, commas or semicolons separate. `#` starts a comment, and blank lines are skipped. */
 function fromLines(file: string, text: string): readonly Entry[] {
-  return pastedLines(text).flatMap((line, i) => {
+  return trimmedLines(text).flatMap((line, i) => {
     const entries = line
       .replace(/(^|\s)#.*$/, '')
       .split(/[,;]/)
-      .flatMap(pastedLines);
+      .map(unquoted);
     return entries
       .filter((entry) => entry !== '')
       .map((entry) => ({ text: entry, source: `${file}:${i + 1}` }));

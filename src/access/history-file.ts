@@ -6,7 +6,7 @@
  */
 import type { ClusterId } from '../base/brands.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
-import { pastedLines, pastedValue } from '../base/pasted.ts';
+import { trimmedLines } from '../base/file-text.ts';
 import { decodeSignedList, encodeSignedList, type SignedList } from './list.ts';
 
 export const HISTORY_FILE_BYTES = 256 * 1_048_576;
@@ -22,18 +22,16 @@ const format = (header: string, lists: readonly SignedList[]): string =>
 export const formatHistory = (lists: readonly SignedList[]): string => format(HISTORY, lists);
 export const formatChange = (list: SignedList): string => format(CHANGE, [list]);
 
-const startOf = (text: string): string => pastedValue(text.trimStart().slice(0, 256));
-
-export const isHistory = (text: string): boolean => startOf(text).startsWith(HISTORY);
-export const isChange = (text: string): boolean => startOf(text).startsWith(CHANGE);
+export const isHistory = (text: string): boolean => text.trimStart().startsWith(HISTORY);
+export const isChange = (text: string): boolean => text.trimStart().startsWith(CHANGE);
 
 type Lists = readonly [SignedList, ...SignedList[]];
 
 function parse(header: string, hint: string, text: string, id: ClusterId, file: string): Lists {
   const invalid = (message: string, why: string): BzzzError =>
     new BzzzError('BAD_REQUEST', message, { why, hint });
-  const [start, ...lines] = pastedLines(text)
-    .map((line, i) => ({ line: pastedValue(line), number: i + 1 }))
+  const [start, ...lines] = trimmedLines(text)
+    .map((line, i) => ({ line, number: i + 1 }))
     .filter(({ line }) => line !== '');
   if (start?.line !== header)
     throw invalid(`${file} has the wrong format`, `its first line must be "${header}"`);

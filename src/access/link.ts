@@ -8,8 +8,8 @@ import type { ClusterId } from '../base/brands.ts';
 import { equalBytes, sha256 } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
+import { withoutSpace } from '../base/file-text.ts';
 import { LIMITS } from '../base/limits.ts';
-import { pastedValue } from '../base/pasted.ts';
 import type { AccessList, HostAddress } from './types.ts';
 
 const PREFIX = 'bzzz-link1.';
@@ -66,7 +66,7 @@ export function formatLink({ clusterId, clusterName, hosts, providers, hardened 
  * @throws BAD_REQUEST. It omits the text, which could be a token that was pasted by mistake.
  */
 export function parseLink(pasted: string): Link {
-  const link = pastedValue(pasted);
+  const link = withoutSpace(pasted);
   const all = Buffer.from(link.slice(PREFIX.length), 'base64url');
   const bytes = all.subarray(0, -CHECKSUM_BYTES);
   if (!link.startsWith(PREFIX) || !equalBytes(checksum(bytes), all.subarray(-CHECKSUM_BYTES))) {

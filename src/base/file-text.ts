@@ -1,54 +1,59 @@
 /**
- * Detects the encoding of a text file and decodes it. Besides UTF-8, it accepts what Windows
- * editors and shells write: byte order marks, UTF-16 and Windows-1252.
+ * Converts between the bytes of a user's text file and its text. A file is UTF-8, unless its byte
+ * order mark says UTF-16, which Windows PowerShell writes by default. Nothing is guessed.
  * @module
  */
+import { BzzzError, type ErrorCode } from './errors.ts';
 
-/** Returns the byte order of UTF-16 text from its first two bytes, or undefined for other text. */
-export function utf16Of([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+/** Returns the encoding that the first bytes of a file select. */
+export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if (first === 0xff && second === 0xfe) return 'utf-16le';
-  if (first === 0xfe && second === 0xff) return 'utf-16be';
-  // Without a byte order mark, a zero byte indicates UTF-16, which encodes every ASCII character
-  // with one zero byte.
-  if (second === undefined || (first === 0) === (second === 0)) return undefined;
-  return second === 0 ? 'utf-16le' : 'utf-16be';
+  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8';
 }
 
-/** @returns the text without its byte order mark. */
-export function fileText(bytes: Uint8Array): string {
-  const utf16 = utf16Of(bytes);
-  if (utf16 !== undefined) return new TextDecoder(utf16).decode(bytes);
+/** Returns the text without its byte order mark, or undefined if the bytes are not text. */
+export function decodeText(bytes: Uint8Array): string | undefined {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    const text = new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes);
+    // UTF-16 without a byte order mark can be valid UTF-8, with a NUL beside each letter.
+    return text.includes('\0') ? undefined : text;
   } catch {
-    return new TextDecoder('windows-1252').decode(bytes);
+    return undefined; // The decoder's error has no details.
   }
 }
 
 /**
- * Encodes the edited text of a file the way the file was saved: with the same encoding, byte order
- * mark and line endings. Text that Windows-1252 cannot represent becomes UTF-8.
+ * Like {@link decodeText}, for a file that must be text.
+ * @param name names the file in the error.
+ * @throws `code`.
  */
+export function fileText(
+  bytes: Uint8Array,
+  name = 'the file',
+  code: ErrorCode = 'BAD_USAGE',
+): string {
+  const text = decodeText(bytes);
+  if (text !== undefined) return text;
+  throw new BzzzError(code, `${name} is not UTF-8 text`, {
+    why: 'bzzz reads UTF-8, and UTF-16 with a byte order mark',
+    hint: 'save it as UTF-8, or convert it with `iconv -f ENCODING -t UTF-8`',
+  });
+}
+
+/** Splits text at line breaks, and trims each line. */
+export const trimmedLines = (text: string): string[] =>
+  text.split(/\r\n?|\n/).map((line) => line.trim());
+
+/** Joins a value that may be wrapped. Use it only if a checksum or a signature verifies the value. */
+export const withoutSpace = (text: string): string => text.replaceAll(/\s/g, '');
+
+/** Encodes edited text with the byte order mark and the line endings of the `saved` file. */
 export function fileBytes(text: string, saved: Uint8Array = new Uint8Array()): Uint8Array {
-  const before = fileText(saved);
+  const encoding = encodingOf(saved);
+  const before = new TextDecoder(encoding, { ignoreBOM: true }).decode(saved);
   const isCrlf = before.includes('\r\n') && !/(?<!\r)\n/.test(before);
-  const lines = isCrlf ? text.replaceAll(/\r?\n/g, '\r\n') : text;
-  const utf16 = utf16Of(saved);
-  if (utf16 !== undefined) {
-    const units = saved[0] === 0 || saved[1] === 0 ? lines : `\ufeff${lines}`;
-    const view = new DataView(new ArrayBuffer(units.length * 2));
-    for (let i = 0; i < units.length; i++) {
-      view.setUint16(i * 2, units.charCodeAt(i), utf16 === 'utf-16le');
-    }
-    return new Uint8Array(view.buffer);
-  }
-  const asUtf8 = new TextDecoder('utf-8', { ignoreBOM: true }).decode(saved);
-  if (asUtf8 === `\ufeff${before}`) return new TextEncoder().encode(`\ufeff${lines}`);
-  if (asUtf8 !== before) {
-    const all = Uint8Array.from({ length: 256 }, (_, byte) => byte);
-    const characters = new TextDecoder('windows-1252').decode(all);
-    const bytes = Array.from(lines, (character) => characters.indexOf(character));
-    if (!bytes.includes(-1)) return Uint8Array.from(bytes);
-  }
-  return new TextEncoder().encode(lines);
+  const mark = before.startsWith('\ufeff') ? '\ufeff' : '';
+  const content = mark + (isCrlf ? text.replaceAll(/\r?\n/g, '\r\n') : text);
+  const bytes = Buffer.from(content, encoding === 'utf-8' ? 'utf8' : 'utf16le');
+  return encoding === 'utf-16be' ? bytes.swap16() : bytes;
 }

@@ -11,6 +11,7 @@
  * @module
  */
 import { BzzzError } from './errors.ts';
+import { trimmedLines } from './file-text.ts';
 
 export interface TokenText {
   readonly id: string;
@@ -45,6 +46,10 @@ export const isToken = (text: string): boolean => PARTS.test(text);
 /** Whether a text holds a token, even a damaged one, and so must not be quoted in an error. */
 export const containsToken = (text: string): boolean =>
   /bzzz-token1\.[0-9a-f]+\.|bzzz-login1\.[\w-]{20}/.test(text);
+
+/** Returns the words of a token file, for the caller to check. A line that begins with `#` is a comment. */
+export const tokenWords = (text: string): readonly string[] =>
+  trimmedLines(text).flatMap((line) => (line.startsWith('#') ? [] : (line.match(/\S+/g) ?? [])));
 
 export const formatToken = ({ id, secret, pin, endpoints }: TokenText): string =>
   [PREFIX, id, secret, pin, endpoints.join(',')].join('.');

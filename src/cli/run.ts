@@ -22,8 +22,6 @@ const INTERRUPT_MS = 500;
 const INTERRUPT_DEMO_MS = 15_000;
 /** Commands that handle signals themselves, as `agent --transit` does too. */
 const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'dev', 'edit', 'run']);
-/** Commands whose argument is long enough to be wrapped, and then split by a shell. */
-const TAKE_WRAPPED_VALUES: ReadonlySet<string> = new Set(['join', 'login', 'session']);
 
 /**
  * Defines the global options and the commands.
@@ -146,11 +144,7 @@ export async function run(
     withVersionCommand(words),
   );
   enforceOptionRules(program);
-  const name = words.find((word) => program.commands.some((one) => one.name() === word));
-  const joined = TAKE_WRAPPED_VALUES.has(name ?? '')
-    ? (await import('./terminal/pasted-values.ts')).joinPastedWords(words)
-    : words;
-  const argv = normalizeArgs(joined, program);
+  const argv = normalizeArgs(words, program);
   try {
     const topic = await topicHelp(program, words);
     if (topic === undefined) await program.parseAsync(argv, { from: 'user' });

@@ -144,7 +144,7 @@ export async function readConfigFile(path: string, named: boolean): Promise<stri
         },
       );
     }
-    return fileText(await readFile(path));
+    return fileText(await readFile(path), `configuration file ${path}`, 'BAD_CONFIG');
   } catch (thrown) {
     const missing = systemCode(thrown) === 'ENOENT';
     if (missing && !named) return undefined;

@@ -5,8 +5,7 @@
  * @module
  */
 
-import { pastedTokens } from '../base/pasted-tokens.ts';
-import { bearerOf, parseToken } from '../base/token-text.ts';
+import { bearerOf, parseToken, tokenWords } from '../base/token-text.ts';
 import { LOGIN_HEADER } from '../client/local-approvals.ts';
 import { isRoute } from './route.ts';
 
@@ -39,7 +38,7 @@ export async function loadToken(): Promise<string | undefined> {
  * @throws BAD_REQUEST if it is malformed.
  */
 export function saveToken(pasted: string): string {
-  const token = pastedTokens(pasted).join(' ');
+  const token = tokenWords(pasted).join(' ');
   parseToken(token);
   sessionStorage.setItem(KEY, token);
   return token;

@@ -20,8 +20,8 @@ import type { PeerId } from '../base/brands.ts';
 import { equalBytes, taggedHash, toBase32 } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { withoutSpace } from '../base/file-text.ts';
 import { LIMITS } from '../base/limits.ts';
-import { pastedValue } from '../base/pasted.ts';
 import type { Checkpoint } from './chain.ts';
 import { rosterField } from './fields.ts';
 import { decodeGenesis, type Genesis } from './genesis.ts';
@@ -169,7 +169,7 @@ export function parseInvitation(text: string): Invitation {
 
 /** Verifies the prefix and checksum, and returns the DAG-CBOR payload. */
 function unwrap(text: string): Uint8Array {
-  const packed = pastedValue(text).toLowerCase();
+  const packed = withoutSpace(text).toLowerCase();
   if (packed === '') throw invalid('the invitation is empty');
   if (packed.startsWith('bzzz-link1'))
     throw invalid('this is a login link for users; a host needs the output of `bzzz invite`');

@@ -11,8 +11,8 @@ import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
+import { withoutSpace } from '../base/file-text.ts';
 import { LIMITS } from '../base/limits.ts';
-import { pastedValue } from '../base/pasted.ts';
 import type { KeySource } from '../mpc/keys/keyfile.ts';
 import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../roster/invitation.ts';
@@ -114,7 +114,7 @@ export async function requireSameCluster(
 export async function acceptInvitation(paths: DataDirPaths, text: string): Promise<Invitation> {
   const invitation = parseInvitation(text);
   const existing = await requireSameCluster(paths, invitation.genesis);
-  const plain = utf8Bytes(pastedValue(text).toLowerCase());
+  const plain = utf8Bytes(withoutSpace(text).toLowerCase());
   await writePrivateFile(paths.invitation, plain, 'replace');
   if (existing === undefined) {
     await writePrivateFile(paths.genesis, invitation.genesis.bytes, 'create');

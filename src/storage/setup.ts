@@ -133,7 +133,7 @@ async function nameCluster(path: string, cluster: string): Promise<void> {
   };
   await using file = await UserFile.lock(path, { mode: 0o600, force: true }).catch(fail);
   const saved = await file.read().catch(fail);
-  const text = saved && fileText(saved);
+  const text = saved && fileText(saved, `configuration file ${path}`, 'BAD_CONFIG');
   if (text !== undefined && parseDocument(text).contents !== null) return;
   // Without a newline, a trailing comment would swallow the setting.
   const before = text === undefined || text === '' || text.endsWith('\n') ? text : `${text}\n`;

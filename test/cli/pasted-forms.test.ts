@@ -1,4 +1,4 @@
-/** Every kind of value that people paste, in every form in which mail and chat deliver it. */
+/** Every kind of value that people paste: white space is ignored, and other changes are refused. */
 
 import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,9 +7,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { loadPeers } from '../../bootstrap/loader.ts';
 import { formatChange, isChange, parseChange } from '../../src/access/history-file.ts';
 import { formatLink, parseLink } from '../../src/access/link.ts';
-import { pastedValue, unwrapLines } from '../../src/base/pasted.ts';
+import { BzzzError } from '../../src/base/errors.ts';
 import { formatToken } from '../../src/base/token-text.ts';
-import { joinPastedWords } from '../../src/cli/terminal/pasted-values.ts';
 import { isPastedKey, sshFingerprints } from '../../src/cli/terminal/ssh-key-file.ts';
 import { formatLoginFile } from '../../src/client/node/login-file.ts';
 import { tokensFromEnv } from '../../src/client/node/token-file.ts';
@@ -28,24 +27,19 @@ import { invitationTo } from './invitation.ts';
 const wrap = (text: string, width: number, end: string): string =>
   text.replaceAll(new RegExp(`.{${width}}(?=.)`, 'g'), `$&${end}`);
 
-const FORMS = Object.entries<(text: string) => string>({
-  'CRLF line breaks': (text) => `${wrap(text, 72, '\r\n')}\r\n`,
-  'bare CRs': (text) => wrap(text, 64, '\r'),
-  indentation: (text) => `\t${wrap(text, 40, '\n    ')}`,
+type Form = (text: string) => string;
+
+const SPACED = Object.entries<Form>({
+  CRLF: (text) => `${text.replaceAll('\n', '\r\n')}\r\n`,
+  'blank lines': (text) => `\n \n${text}\n\n`,
+  indentation: (text) => text.replaceAll(/^|$/gm, '\t '),
   'a byte order mark': (text) => `\ufeff${text}`,
-  'no-break spaces': (text) => `\u00a0${text.replaceAll(' ', '\u00a0')}\u00a0`,
-  backticks: (text) => `\`${text}\``,
-  'a code block': (text) => `\`\`\`text\n${text}\n\`\`\``,
-  'bold type': (text) => `**${text}**`,
-  quotes: (text) => `"${text}",`,
-  'curly quotes': (text) => `“${text}”`,
-  'angle brackets': (text) => `<${text}>`,
-  parentheses: (text) => `(${text})`,
-  'a final period': (text) => `${text}.`,
-  'reply markers': (text) => wrap(text, 72, '\n').replaceAll(/^/gm, '> > '),
+  'no-break spaces': (text) => `\u00a0${text}\u00a0`,
+});
+
+const MARKED = Object.entries<Form>({
+  'reply markers': (text) => wrap(text, 40, '\n').replaceAll(/^/gm, '> '),
   'zero-width spaces': (text) => wrap(text, 7, '\u200b'),
-  'soft hyphens': (text) => wrap(text, 40, '\u00ad'),
-  'no-break hyphens': (text) => text.replaceAll('-', '\u2011'),
 });
 
 const random = testRandom('pasted');
@@ -66,7 +60,7 @@ const [attic, cellar] = [RecoveryKey.generate(random), RecoveryKey.generate(rand
 const sshKey = 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGiCeVj9IpdnTEtRpZYfpnFQaZXqaMRAegXW3vIdzdw/';
 
 const readTokens = (BZZZ_TOKEN: string) => tokensFromEnv({ BZZZ_TOKEN }, undefined);
-const readSshKey = (text: string) => isPastedKey(text) && sshFingerprints(text, 'key');
+const readSshKey = (text: string) => [isPastedKey(text), sshFingerprints(text, 'key')];
 const readRecoveryKey = (text: string) => RecoveryKey.parse(text).recipient;
 
 describe.each<[string, string, (text: string) => unknown]>([
@@ -84,32 +78,30 @@ describe.each<[string, string, (text: string) => unknown]>([
     `${formatRecoveryLine('attic', attic)}\n${formatRecoveryLine('cellar', cellar)}`,
     parseRecoveryList,
   ],
-  ['an age recipient', attic.recipient, pastedValue],
-  ['a peer ID', ada.peerId, pastedValue],
   [
     'an access change',
     formatChange(signedBy(firstList([admin('ada')]), 'ada')).trim(),
-    (text) => isChange(text) && parseChange(text, CLUSTER, 'file'),
+    (text) => [isChange(text), parseChange(text, CLUSTER, 'file')],
   ],
 ])('%s', (_kind, text, read) => {
-  it.each(FORMS)('can be read with %s', async (_name, form) => {
-    const expected = await read(text);
-    expect(expected).toBeTruthy();
-    expect(await read(form(text))).toEqual(expected);
+  it.each(SPACED)('can be read with %s', async (_name, form) => {
+    expect(await read(form(text))).toEqual(await read(text));
+  });
+
+  it.each(MARKED)('is refused with %s, and not quoted', async (_name, form) => {
+    const error = await Promise.try(read, form(text)).catch((thrown: unknown) => thrown);
+    expect(error).toBeInstanceOf(BzzzError);
+    expect(JSON.stringify((error as BzzzError).toShape())).not.toContain(text.slice(-30, -10));
   });
 });
 
-it.each(FORMS)('joins the arguments into which a shell splits a value with %s', (_name, form) => {
-  for (const words of [
-    ['join', invitation, '--recovery', 'hosts.txt'],
-    ['login', link, `bzzz-link1.${'-A'.repeat(60)}`, '-q'],
-    ['session', 'join', joinToken],
-  ]) {
-    const split = words.flatMap((word) =>
-      word.startsWith('bzzz') ? (form(word).match(/[^ \t\n]+/g) ?? []) : word,
-    );
-    expect(joinPastedWords(split).map(pastedValue)).toEqual(words);
-  }
+it('joins a wrapped value that a checksum or a signature verifies', () => {
+  const wrapped = (text: string): string => wrap(text, 40, '\r\n  ');
+  expect(parseInvitation(wrapped(invitation))).toEqual(parseInvitation(invitation));
+  expect(parseLink(wrapped(link))).toEqual(parseLink(link));
+  expect(openEnrollmentToken(wrapped(joinToken), CLUSTER)).toEqual(
+    openEnrollmentToken(joinToken, CLUSTER),
+  );
 });
 
 it('does not take a damaged line for the rest of the one before it', async () => {
@@ -122,7 +114,7 @@ it('reads a bootstrap list with commas, quotes and bare CRs', async () => {
   const dir = mkdtempDisposableSync(join(tmpdir(), 'bzzz-peers-'));
   onTestFinished(() => dir.remove());
   const file = join(dir.path, 'peers');
-  writeFileSync(file, '# x, y\r"a:1", “b:2”,\r[fd00::7]:3 # z\r');
+  writeFileSync(file, '# x, y\r"a:1", b:2,\r[fd00::7]:3 # z\r');
   const { peers } = await loadPeers({ nodes: [], file }, { log: quietLogger });
   expect(peers.map(({ addr }) => addr)).toEqual([
     '/dns/a/tcp/1',
@@ -130,14 +122,6 @@ it('reads a bootstrap list with commas, quotes and bare CRs', async () => {
     '/ip6/fd00::7/tcp/3',
   ]);
 });
-
-it.each(['-qq', '-i/tmp/key', '—json', '--name=a'])(
-  'keeps the option %s after a value',
-  (option) => {
-    for (const value of [invitation, link, joinToken])
-      expect(joinPastedWords([value, option])).toEqual([value, option]);
-  },
-);
 
 it.each([' # see wiki:80', '\ncellar:4750'])("does not add %j to a token's address", (rest) =>
   expect(readTokens(token + rest)).rejects.toThrow('complete API token'),
@@ -149,10 +133,3 @@ it.each(['host\u202e21\u202c', 'host\u200f2\u200f1'])(
     expect(() => parseRecoveryList(formatRecoveryLine(name, attic))).toThrow('invalid host name');
   },
 );
-
-it('bounds the search for the ends of damaged values', () => {
-  const lines = Array.from({ length: 50_000 }, (_, i) => (i % 256 === 0 ? 'start' : 'x'));
-  let reads = 0;
-  unwrapLines(lines, /^start/, () => void reads++);
-  expect(reads).toBeLessThan(5_000);
-});

@@ -7,7 +7,7 @@ import { decodeJwt } from 'jose/jwt/decode';
 import { ACCESS_LIMITS } from '../../access/types.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
-import { fileText } from '../../base/file-text.ts';
+import { decodeText } from '../../base/file-text.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
 import { type BrowserIo, type BrowserSource, browserIdToken } from '../oidc/browser-login.ts';
 
@@ -45,7 +45,7 @@ async function commandIdToken(
       env: { ...env, BZZZ_AUDIENCE: audience },
     },
   );
-  const [token, message] = [fileText(stdout).trim(), stderr.toString().trim().slice(-500)];
+  const [token, message] = [decodeText(stdout)?.trim() ?? '', stderr.toString().trim().slice(-500)];
   // In a pipeline, only the message shows that an earlier program failed.
   const failure = failureOf(exit) ?? (token === '' ? 'it printed no token' : undefined);
   if (failure !== undefined)

@@ -26,12 +26,12 @@ import {
   sshSigner,
 } from '../../access/ssh-signature.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
 import { homeDirectory } from '../../base/home-shell.ts';
 import { keyFingerprint } from '../../base/ssh-signature.ts';
 import { SshReader } from '../../base/ssh-wire.ts';
 import type { CredentialSource, SshKeySource } from '../../client/node/login-keys.ts';
 import { onAbort } from '../../client/signals.ts';
+import { armourText } from '../../formats/files/armour.ts';
 import { failureOf, Program } from '../../system/program.ts';
 import { agentKeys } from './agent-keys.ts';
 
@@ -80,7 +80,7 @@ function reportUnreadable(path: string, thrown: unknown, onSkipped?: OnSkipped):
 async function readKeyText(path: string, onSkipped?: OnSkipped): Promise<string> {
   try {
     const info = await stat(path);
-    return info.isFile() && info.size <= KEY_FILE_BYTES ? fileText(await readFile(path)) : '';
+    return info.isFile() && info.size <= KEY_FILE_BYTES ? armourText(await readFile(path)) : '';
   } catch (thrown) {
     reportUnreadable(path, thrown, onSkipped);
     return '';

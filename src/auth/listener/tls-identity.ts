@@ -17,8 +17,8 @@ import {
 } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
 import { checkPrivate, readSecret } from '../../base/secret-file-shell.ts';
+import { armourText } from '../../formats/files/armour.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
 import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
 import { encodeHostKey, encryptedFor, readHostKey } from '../../storage/host-keys.ts';
@@ -138,7 +138,7 @@ async function operatorIdentity(certificatePath: string, keyPath: string): Promi
   if (stored === undefined) {
     throw new BzzzError('BAD_CONFIG', `key file ${keyPath} not found (BZZZ_HTTP_KEY)`);
   }
-  const key = readKey(Buffer.from(fileText(stored)), keyPath);
+  const key = readKey(Buffer.from(armourText(stored)), keyPath);
   const { chain, leaf } = await readCertificate(certificatePath);
   if (!leaf.checkPrivateKey(key)) {
     throw new BzzzError(
@@ -163,7 +163,7 @@ async function operatorIdentity(certificatePath: string, keyPath: string): Promi
 /** The first certificate in the file is the leaf, and the rest are its chain. */
 async function readCertificate(path: string) {
   try {
-    const chain = fileText(await readFile(path));
+    const chain = armourText(await readFile(path));
     return { chain, leaf: new X509Certificate(chain) };
   } catch (thrown) {
     throw new BzzzError('BAD_CONFIG', `cannot load certificate ${path} (BZZZ_HTTP_CERT)`, {

@@ -23,6 +23,6 @@ export const formatOf = (key: FormatKey): CaFormat =>
  */
 export function decodeList(kind: CaConfig['kind'], bytes: Uint8Array, path: string): Uint8Array {
   return kind === 'ssh'
-    ? Buffer.from(`${fileText(bytes).trim().replaceAll(/\r\n?/g, '\n')}\n`)
+    ? Buffer.from(`${fileText(bytes, path).trim().replaceAll(/\r\n?/g, '\n')}\n`)
     : decodeOne(bytes, path, 'revocation list').encoded;
 }

@@ -1,7 +1,7 @@
 /**
  * Decodes, verifies and encodes complete certificates, certificate signing requests and revocation
  * lists. Input may be DER, PEM or bare base64, and certificates may be in a PKCS #7 bundle. PEM may
- * have any line endings, a byte order mark, UTF-16, surrounding text and blocks of other types.
+ * have CRLF line endings, a byte order mark, UTF-16, surrounding text and blocks of other types.
  * A `path` only names the input in errors.
  * @module
  */
@@ -17,9 +17,8 @@ import {
   readSequence,
   TAG,
 } from '../../formats/der.ts';
-import { base64Lines, fromBase64, readArmour } from '../../formats/files/armour.ts';
+import { armourText, base64Lines, fromBase64, readArmour } from '../../formats/files/armour.ts';
 import { fileKind } from '../../formats/files/file-kind.ts';
-import { pastedText } from '../../formats/files/pasted-text.ts';
 import { readCertificate } from '../../formats/x509-cert.ts';
 import type { Certificate } from '../../formats/x509-parts.ts';
 
@@ -107,7 +106,7 @@ export const DAMAGED = 'the file is corrupt or truncated, or contains a differen
 function decodeAll(bytes: Uint8Array, path: string, kind: Kind): readonly Signed[] {
   const binary = readObjects(bytes, kind);
   if (binary !== undefined) return binary;
-  const text = pastedText(bytes);
+  const text = armourText(bytes);
   const { blocks } = readArmour(text);
   const bare = blocks.length === 0 ? readObjects(fromBase64(text), kind) : undefined;
   if (bare !== undefined) return bare;
@@ -241,7 +240,7 @@ export const pemChain = (certificates: readonly Uint8Array[]): string =>
 export function replaceList(before: Uint8Array | undefined, list: Uint8Array): Uint8Array {
   if (readObjects(before, 'revocation list') !== undefined) return list;
   const pem = pemText('revocation list', list);
-  const text = pastedText(before ?? new Uint8Array());
+  const text = armourText(before ?? new Uint8Array());
   // Text around a single block describes the old list, as in the output of `openssl crl -text`.
   if (readArmour(text).blocks.length < 2) return Buffer.from(pem);
   const block = /-----BEGIN X509 CRL-----.*?-----END X509 CRL-----/s;

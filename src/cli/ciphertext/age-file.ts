@@ -9,7 +9,8 @@
 import { createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { fileText, utf16Of } from '../../base/file-text.ts';
+import { encodingOf } from '../../base/file-text.ts';
+import { armourText } from '../../formats/files/armour.ts';
 import { unpaddedBase64 } from '../../frontends/age-plugin/channel.ts';
 import { wrapFileKey } from '../../frontends/age-plugin/wrap.ts';
 import type { Stanza } from '../../threshold/decrypt/age.ts';
@@ -54,7 +55,7 @@ export const isBinaryAgeFile = (start: Uint8Array): boolean =>
 
 /** Whether the first bytes of a file are those of an age file, binary or armored. */
 export const startsAgeFile = (start: Uint8Array): boolean =>
-  isBinaryAgeFile(start) || fileText(start).includes(BEGIN);
+  isBinaryAgeFile(start) || armourText(start).includes(BEGIN);
 
 /**
  * Reads the header of an age file.
@@ -169,23 +170,23 @@ function armorLines({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
 }
 
 /**
- * Decodes the armor. Unlike age, it accepts UTF-16, indentation, email quoting and any line length.
+ * Decodes the armor. Unlike age, it accepts UTF-16, indentation and any line length.
  * That is safe, because every decoded byte is authenticated.
  */
 async function* dearmor(input: ChunkReader, name: string): AsyncGenerator<Uint8Array> {
-  const decoder = new TextDecoder(utf16Of(await input.peek(2)) ?? 'utf-8');
+  const decoder = new TextDecoder(encodingOf(await input.peek(2)));
   const read = async (): Promise<string> =>
     decoder.decode(await input.take(ARMOR_READ_BYTES), { stream: true });
   let text = await read();
   text = text.slice(text.indexOf(BEGIN) + BEGIN.length);
   for (;;) {
     const end = text.indexOf('-');
-    const digits = (end < 0 ? text : text.slice(0, end)).replaceAll(/[\s>]+/g, '');
+    const digits = (end < 0 ? text : text.slice(0, end)).replaceAll(/\s+/g, '');
     if (/[^A-Za-z0-9+/=]/.test(digits)) throw damaged(name, 'its armor is not valid base64');
     if (end >= 0) {
       const rest = text.slice(end) + (await read());
       if (!rest.startsWith(END)) break;
-      if (/[^\s>]/.test(rest.slice(END.length)) || !(await input.isAtEnd())) {
+      if (/\S/.test(rest.slice(END.length)) || !(await input.isAtEnd())) {
         throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
           why: 'more data follows the end of the age file',
           hint: `save the text up to the line ${END} in a file of its own`,

@@ -8,8 +8,8 @@
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
 import { isStdin } from '../../base/pipes-shell.ts';
+import { armourText } from '../../formats/files/armour.ts';
 import type { Stanza } from '../../threshold/decrypt/age.ts';
 import type { Context } from '../terminal/context.ts';
 import { inputName, type Output, readParts, tryStat } from '../terminal/stream-files.ts';
@@ -179,7 +179,7 @@ async function parse(
 ): Promise<AgeFile | SavedCiphertext> {
   const start = await reader.peek(SOPS_SEARCH_BYTES);
   // A SOPS file contains an age file or a ciphertext, but that holds only its data key.
-  if (!isBinaryAgeFile(start) && fileText(start).includes(SOPS_VALUE)) {
+  if (!isBinaryAgeFile(start) && armourText(start).includes(SOPS_VALUE)) {
     throw new BzzzError('NOT_DECRYPTABLE', `${name} is a SOPS file`, {
       why: 'SOPS encrypts each value separately, in its own format',
       hint: 'run `sops decrypt FILE`',

@@ -1,13 +1,14 @@
 /**
- * Finds a `tdh2` ciphertext in a file. People save it as the transit API's `vault:v1:` text, alone
- * or within other text, as the JSON of a request or response, as base64, or in binary.
+ * Reads a `tdh2` ciphertext in the forms that bzzz and the transit API write: `vault:v1:` text, base64
+ * or binary, the JSON of a request or response, or the table that `vault write` prints.
  * @module
  */
 
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { decodeText, trimmedLines, withoutSpace } from '../../base/file-text.ts';
+import { armourText } from '../../formats/files/armour.ts';
 import { foreignKind } from '../../formats/files/file-kind.ts';
-import { pastedText, unquoted } from '../../formats/files/pasted-text.ts';
 import {
   type Ciphertext,
   isValidHeader,
@@ -29,51 +30,40 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** @throws BAD_USAGE. */
 export function decodeAssociatedData(text: string): Uint8Array {
-  const digits = text
-    .split(/[\r\n]/)
-    .map((line) => line.trim())
-    .join('');
+  const digits = trimmedLines(text).join('');
   if (BASE64.test(digits) && digits.length % 4 !== 1) return Buffer.from(digits, 'base64');
   throw new BzzzError('BAD_USAGE', 'the associated data is not valid base64', {
     hint: 'specify it in base64, as in the request that encrypted the data',
   });
 }
 
-/** Collects the strings of a JSON document, with their field names. Other text has none. */
-function jsonStrings(text: string): readonly (readonly [name: string, value: string])[] {
-  const strings: [string, string][] = [];
+interface Fields {
+  readonly values: readonly Uint8Array[];
+  readonly associatedData?: string;
+}
+
+function readFields(text: string): Fields {
+  const found: string[] = [];
+  let associatedData = '';
   try {
     JSON.parse(text, (name, value: unknown) => {
-      if (typeof value === 'string') strings.push([name, value]);
+      if (typeof value !== 'string') return value;
+      if (name === '' || name === 'ciphertext') found.push(value);
+      if (name === 'associated_data' || name === 'associatedData') associatedData = value;
       return value;
     });
   } catch {
-    // The caller searches the text itself.
+    // Not JSON, so it is a table or the ciphertext alone.
+    found.push(text.match(/(?<=^ciphertext) +\S+/gm)?.join('') ?? text);
   }
-  return strings;
-}
-
-/** Returns the base64 after each transit prefix, including the lines onto which it was wrapped. */
-const transitValues = (text: string): readonly string[] =>
-  [...text.matchAll(/vault:v\d+:([A-Za-z0-9+/]*(?:\n+[A-Za-z0-9+/]+(?=={0,2}["']?$))*)/gm)].map(
-    ([, digits = '']) => digits.replaceAll('\n', ''),
-  );
-
-function readText(bytes: Uint8Array): { values: readonly string[]; associatedData?: string } {
-  const text = pastedText(bytes)
-    .split('\n')
-    .map((line) => unquoted(line).trim())
-    .join('\n');
-  const strings = jsonStrings(text);
-  const named = (...names: readonly string[]): string[] =>
-    strings.filter(([name]) => names.includes(name)).map(([, value]) => value);
-  const texts = strings.length === 0 ? [text] : strings.map(([, value]) => value);
-  const transit = texts.flatMap(transitValues);
-  const native = (strings.length === 0 ? texts : named('', 'ciphertext'))
-    .map((value) => value.replaceAll('\n', ''))
-    .filter((value) => BASE64.test(value) && Buffer.from(value, 'base64')[0] === VERSION);
-  const [associatedData = ''] = named('associated_data', 'associatedData');
-  return { values: [...new Set([...transit, ...native])], associatedData };
+  const digits = found.flatMap((value) => withoutSpace(value).split(/vault:v\d+:/));
+  const values = [...new Set(digits)].filter((one) => one !== '');
+  const isCiphertext = (one: string) =>
+    BASE64.test(one) && Buffer.from(one, 'base64')[0] === VERSION;
+  return {
+    values: values.every(isCiphertext) ? values.map((one) => Buffer.from(one, 'base64')) : [],
+    associatedData,
+  };
 }
 
 /**
@@ -88,10 +78,18 @@ export function readSavedCiphertext(
 ): SavedCiphertext {
   const fail = (why: string, hint: string): BzzzError =>
     new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, { why, hint });
-  const saved = bytes[0] === VERSION ? undefined : readText(bytes);
-  const [first, ...more] = saved?.values.map((value) => Buffer.from(value, 'base64')) ?? [bytes];
+  const text = bytes[0] === VERSION ? undefined : (decodeText(bytes) ?? '');
+  const saved: Fields = text === undefined ? { values: [bytes] } : readFields(text);
+  const [first, ...more] = saved.values;
   if (first === undefined || bytes.length > MAX_SAVED_BYTES) {
-    const kind = foreignKind(pastedText(bytes));
+    const content = armourText(bytes);
+    if (/vault:v\d/.test(content.replaceAll('\0', ''))) {
+      throw fail(
+        'the ciphertext is damaged, has other text around it, or is not UTF-8 text',
+        'save only the vault:v1:... value, in a file of its own',
+      );
+    }
+    const kind = foreignKind(content);
     if (kind !== undefined) {
       throw fail(`it is ${kind}`, 'specify an age file, or a ciphertext that bzzz created');
     }
@@ -105,7 +103,7 @@ export function readSavedCiphertext(
   if (more.length > 0) {
     throw fail(`it contains ${more.length + 1} ciphertexts`, 'decrypt them one at a time');
   }
-  const data = decodeAssociatedData(associatedData ?? saved?.associatedData ?? '');
+  const data = decodeAssociatedData(associatedData ?? saved.associatedData ?? '');
   const ciphertext = parseCiphertext(first, data);
   if (ciphertext !== undefined) return { ...ciphertext, bytes: first };
   throw fail(

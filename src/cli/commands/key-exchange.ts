@@ -6,7 +6,7 @@
 
 import { dirname } from 'node:path';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
+import { decodeText } from '../../base/file-text.ts';
 import { BITCOIN_NETWORKS } from '../../formats/types.ts';
 import type { ExportResponse, LentShareResponse } from '../../mpc/api/responses.ts';
 import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
@@ -191,7 +191,7 @@ const PRIVATE_KEY_OPTIONS = [
 
 /** Returns a JSON key package unchanged, and a binary one as hex. */
 function packageText(bytes: Uint8Array): string {
-  const text = fileText(bytes);
+  const text = decodeText(bytes) ?? '';
   return text.trimStart().startsWith('{') ? text : Buffer.from(bytes).toString('hex');
 }
 

@@ -76,8 +76,8 @@ export function addOffline(program: Command, act: Act): void {
     .option('--label <label>', 'Fail unless the ciphertext has this label')
     .addHelpText(
       'after',
-      '\nThe input is an age file (binary or armored), a transit ciphertext (alone or within\n' +
-        'other text), or a tdh2 ciphertext in binary, base64 or JSON. Damaged input yields no\n' +
+      '\nThe input is an age file (binary or armored), or a tdh2 ciphertext: vault:v1:..., base64,\n' +
+        'binary, or the JSON of a request or response. Damaged input yields no\n' +
         'plaintext, except after the first 16 MiB between two pipes, so check the exit code.',
     )
     .action(

@@ -7,7 +7,7 @@
 import { HISTORY_FILE_BYTES, isHistory } from '../../access/history-file.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
+import { decodeText } from '../../base/file-text.ts';
 import { limitText } from '../../base/size-text.ts';
 import type { AuthorityView } from '../../ca/api-schemas.ts';
 import { decodeList, formatOf } from '../../ca/key/format.ts';
@@ -64,7 +64,8 @@ export async function applyFiles(
   const lists: { readonly key: string; readonly list: string }[] = [];
   for (const file of files) {
     const bytes = await readFileOrStdin(file, context.io.stdin, HISTORY_FILE_BYTES, tooLarge);
-    const text = fileText(bytes);
+    // A CRL can be binary.
+    const text = decodeText(bytes) ?? '';
     if (isHistory(text)) histories.set(file, text);
     else {
       const list = listIn(file, bytes, text);

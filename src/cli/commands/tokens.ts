@@ -6,8 +6,7 @@
 import { scopeLabel } from '../../auth/scope-label.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { fileBytes, fileText } from '../../base/file-text.ts';
-import { pastedValue } from '../../base/pasted.ts';
+import { fileBytes, fileText, trimmedLines } from '../../base/file-text.ts';
 import { parseDuration } from '../../base/setting-values.ts';
 import { isToken, parseToken } from '../../base/token-text.ts';
 import type { TokenView } from '../../schemas/token-schemas.ts';
@@ -66,7 +65,7 @@ function printSecret(context: Context, issued: { readonly token: string }): void
 
 /** Accepts a complete token too, but only its id is sent. */
 const idOrName = (what: string): string =>
-  pastedValue(what).startsWith('bzzz-token1.') ? parseToken(pastedValue(what)).id : what;
+  what.trim().startsWith('bzzz-token1.') ? parseToken(what).id : what;
 
 interface RotateOptions {
   readonly overlap?: string;
@@ -97,7 +96,7 @@ async function rotate(context: Context, what: string, options: RotateOptions): P
     out,
     { secret: true },
     async (before, write) => {
-      const text = fileText(before ?? new Uint8Array());
+      const text = fileText(before ?? new Uint8Array(), out);
       const stale = await staleTokens(client, id, out, text);
       const rotated = await request();
       try {
@@ -114,10 +113,7 @@ async function rotate(context: Context, what: string, options: RotateOptions): P
 
 /** Returns the lines of a token file that are neither empty nor comments. */
 const tokenLines = (text: string): readonly string[] =>
-  text
-    .split(/[\r\n]/)
-    .map((line) => line.trim())
-    .filter((line) => line !== '' && !line.startsWith('#'));
+  trimmedLines(text).filter((line) => line !== '' && !line.startsWith('#'));
 
 const overlapMs = (text: string): number =>
   parseDuration(text) === 0 ? 0 : durationMs('--overlap', text);

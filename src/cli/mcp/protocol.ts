@@ -16,7 +16,7 @@
 
 import { z } from 'zod';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
-import { jsonSyntaxError } from '../../base/json-text.ts';
+import { jsonProblem } from '../../base/json-text.ts';
 import { expectedValueText } from '../../base/schema-errors.ts';
 import { limitText } from '../../base/size-text.ts';
 import { type Line, MAX_LINE_BYTES, toLine } from './lines.ts';
@@ -208,8 +208,8 @@ function parseLine(line: string, defect: Line['defect']): unknown {
   }
   try {
     return JSON.parse(line);
-  } catch {
-    throw new RpcError(CODE.parse, `the message is not valid JSON: ${jsonSyntaxError(line)}`);
+  } catch (thrown) {
+    throw new RpcError(CODE.parse, `the message is not valid JSON: ${jsonProblem(thrown)}`);
   }
 }
 

@@ -4,9 +4,8 @@
  * @module
  */
 
-import { fileText } from '../../base/file-text.ts';
 import { readSequence, TAG } from '../../formats/der.ts';
-import { type Block, readArmour } from '../../formats/files/armour.ts';
+import { armourText, type Block, readArmour } from '../../formats/files/armour.ts';
 import { foreignKind } from '../../formats/files/file-kind.ts';
 import { ageIdentitiesIn } from '../../mpc/protection/recovery-key.ts';
 import { reveal } from '../../threshold/secret.ts';
@@ -39,7 +38,7 @@ interface Contents {
 
 function contentsOf(bytes: Uint8Array): Contents {
   const label = isBinaryAgeFile(bytes) ? AGE_LABEL : labelOfDer(bytes);
-  const text = label === undefined ? fileText(bytes) : '';
+  const text = label === undefined ? armourText(bytes) : '';
   const blocks = label === undefined ? readArmour(text).blocks : [{ label, bytes }];
   const keys = blocks.filter((one) => one.label.endsWith('PRIVATE KEY') || one.label === AGE_LABEL);
   return { text, blocks, keys, identities: ageIdentitiesIn(text) };

@@ -7,8 +7,8 @@
 import { open } from 'node:fs/promises';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { parseHexText } from '../../base/hex-text.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { parsePastedHex } from '../../base/pasted-hex.ts';
 import { checkUnread, isStdin } from '../../base/pipes-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { limitText } from '../../base/size-text.ts';
@@ -59,7 +59,8 @@ async function sourceOf(
 const HEX_TEXT_BYTES = 8 * LIMITS.signMessageBytes;
 
 async function readHex(stdin: AsyncIterable<string | Buffer>): Promise<Uint8Array> {
-  const text = fileText(await readStdin(stdin, HEX_TEXT_BYTES, tooLargeToSign(HEX_TEXT_BYTES)));
+  const bytes = await readStdin(stdin, HEX_TEXT_BYTES, tooLargeToSign(HEX_TEXT_BYTES));
+  const text = fileText(bytes, 'stdin');
   // The command before the pipe has probably failed.
   if (text === '') throw usage('stdin is empty', 'pipe the hex into `--hex -`');
   return hexBytes('--hex', text);
@@ -117,11 +118,11 @@ export const tooLargeToSign =
     });
 
 /**
- * Parses hex as it was pasted.
+ * Parses hex as tools print it.
  * @throws BAD_USAGE, which names the option and the position, and carries `hint`.
  */
 export function hexBytes(option: string, text: string, hint?: string): Uint8Array {
-  const bytes = parsePastedHex(text);
+  const bytes = parseHexText(text);
   if (typeof bytes !== 'string') return bytes;
   throw usage(`${option} must be an even number of hexadecimal digits: ${bytes}`, hint);
 }

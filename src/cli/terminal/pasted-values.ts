@@ -7,7 +7,7 @@
 import type { ReadStream } from 'node:tty';
 import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { pastedValue } from '../../base/pasted.ts';
+import { withoutSpace } from '../../base/file-text.ts';
 import type { Context, Io } from './context.ts';
 
 /** A paste arrives without pauses of this length. */
@@ -45,7 +45,7 @@ async function readPaste({ stdin, err }: Io, prompt: string): Promise<string> {
 /** @throws BAD_USAGE; INTERRUPTED on Ctrl-C or Ctrl-D. */
 export async function askPasted(io: Io, what: string): Promise<string> {
   const text = await readPaste(io, `Paste the ${what}, and press Enter: `);
-  const value = pastedValue(text);
+  const value = withoutSpace(text);
   if (text.length <= MAX_CHARACTERS && /^\w[\w.-]*$/.test(value)) return value;
   throw new BzzzError('BAD_USAGE', `the pasted text is not a valid ${what}`, {
     why:
@@ -73,8 +73,6 @@ async function confirmPasted(io: Io, shown: string): Promise<void> {
   throw new BzzzError('INTERRUPTED', 'the pasted value was not confirmed');
 }
 
-const PEER_ID = /^12D3KooW\w{44}$/;
-
 /** Returns the arguments. On a terminal, it asks for the value of each placeholder. */
 export async function withPastedValues(
   context: Context,
@@ -86,10 +84,6 @@ export async function withPastedValues(
   for (const [i, arg] of args.entries()) {
     const values = arg?.split(',') ?? [];
     for (const [j, value] of values.entries()) {
-      if (PEER_ID.test(pastedValue(value))) {
-        values[j] = pastedValue(value);
-        args[i] = values.join();
-      }
       if (value !== placeholder || !context.interactive) continue;
       const text = await askPasted(context.io, asked++ === 0 ? what : `next ${what}`);
       // Any inviter can print a false invitation, so `join` does not rely on that one.
@@ -103,29 +97,4 @@ export async function withPastedValues(
     }
   }
   return args;
-}
-
-const PASTED_START = /^bzzz(?:1|-link1\.|-join1)[\w-]{16}/i;
-const BASE32_LINE = /^[a-z\d]*$/i;
-/** Excludes options and another link. A line of base64url can start with a hyphen too. */
-const LINK_LINE = /^(?!--[a-z\d-]*$|-[a-zA-Z]{1,3}$|LINK$|bzzz-link)[\w-]*$/;
-
-/** Joins the words into which a shell has split a wrapped invitation, link or join token. */
-export function joinPastedWords(words: readonly string[]): readonly string[] {
-  const joined: string[] = [];
-  let continuation: RegExp | undefined;
-  for (const word of words) {
-    const value = pastedValue(word);
-    // A shell never splits off an empty word. It is the output of a command that failed.
-    if (word !== '' && continuation?.test(value)) {
-      joined.push(`${joined.pop()}\n${word}`);
-      continue;
-    }
-    const line = value.startsWith('bzzz-link') ? LINK_LINE : BASE32_LINE;
-    continuation = PASTED_START.test(value) ? line : undefined;
-    // A reply marker or a code fence is a word of its own.
-    while (continuation && /^(?:>+|```[a-z]*)\r?$/.test(joined.at(-1) ?? '')) joined.pop();
-    joined.push(word);
-  }
-  return joined;
 }

@@ -11,9 +11,9 @@ import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { OFF_CLUSTER } from '../../base/hints.ts';
 import { makeDirs } from '../../base/make-dirs-shell.ts';
-import { pastedValue } from '../../base/pasted.ts';
 import { isStdin, sourceName } from '../../base/pipes-shell.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { armourText } from '../../formats/files/armour.ts';
 import {
   ageIdentitiesIn,
   RecoveryKey,
@@ -23,7 +23,7 @@ import { exists, writePrivateFile } from '../../storage/datadir.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
 import type { Context, Io } from './context.ts';
 import { askSecret } from './passphrase-prompt.ts';
-import { readSecretText } from './secret-input.ts';
+import { readSecretInput } from './secret-input.ts';
 
 const MAX_FILE_BYTES = 65_536;
 const SECRET_LINE = /^AGE-SECRET-KEY-1/i;
@@ -79,13 +79,16 @@ async function readKeyText(context: Context, path: string): Promise<string> {
     ? await askSecret(context, 'Paste the recovery key: ', isKeyLine)
     : undefined;
   if (pasted !== undefined) return pasted;
-  const text = await readSecretText(path, {
+  const bytes = await readSecretInput(path, {
     what: 'recovery key',
     maxBytes: MAX_FILE_BYTES,
     hint: 'specify the file that `bzzz recovery keygen` created',
     codes: { directory: 'BAD_USAGE', large: 'BAD_USAGE' },
     stdin: context.io.stdin,
   });
+  // An encrypted key can be binary, and a comment can be in any encoding.
+  const text = armourText(bytes);
+  bytes.fill(0);
   if (!AGE_FILE.test(text)) return text;
   throw new BzzzError('BAD_USAGE', `${sourceName(path)} is encrypted with age`, {
     hint: `pipe the output of \`age -d -i IDENTITY ${isStdin(path) ? 'KEY' : shellQuote(path)}\` into this command, and specify \`-i -\``,
@@ -159,9 +162,7 @@ async function encrypt(
   recipients: readonly string[],
   env: Io['env'],
 ): Promise<Uint8Array> {
-  // An SSH recipient has spaces, and stays as it is.
-  const cleaned = recipients.map((text) => /^age1\S+$/.exec(pastedValue(text))?.[0] ?? text);
-  const args = ['--armor', ...cleaned.map((recipient) => `--recipient=${recipient}`)];
+  const args = ['--armor', ...recipients.map((recipient) => `--recipient=${recipient.trim()}`)];
   const options = { input, env, maxBytes: MAX_FILE_BYTES };
   const { exit, stdout, stderr } = await captureProgram('age', args, options).catch((thrown) => {
     if (systemCode(thrown) !== 'ENOENT') throw thrown;

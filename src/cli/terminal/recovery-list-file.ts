@@ -30,7 +30,7 @@ export async function readRecoveryListFile(
     });
   const bytes = await readFileOrStdin(path, context.io.stdin, MAX_RECOVERY_LIST_BYTES, tooLarge);
   const source = path === '-' ? 'standard input' : path;
-  const text = fileText(bytes);
+  const text = fileText(bytes, source, 'BAD_REQUEST');
   const lines = parseRecoveryList(text, source);
   const [commented] = commentedKeyLines(text, lines);
   if (commented !== undefined) {

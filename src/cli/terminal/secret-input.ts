@@ -4,6 +4,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { sourceName } from '../../base/pipes-shell.ts';
 import { checkPrivate, readSecret, type SecretOptions } from '../../base/secret-file-shell.ts';
 
 /**
@@ -16,12 +17,14 @@ export async function readSecretInput(path: string, options: SecretOptions): Pro
   throw new BzzzError('NOT_FOUND', `file ${path} not found`, { hint: 'check the path' });
 }
 
-/** Like {@link readSecretInput}, for text in any encoding that `fileText` detects. */
+/** Like {@link readSecretInput}, for text. */
 export async function readSecretText(path: string, options: SecretOptions): Promise<string> {
   const bytes = await readSecretInput(path, options);
-  const text = fileText(bytes);
-  bytes.fill(0);
-  return text;
+  try {
+    return fileText(bytes, `${options.what} ${sourceName(path)}`);
+  } finally {
+    bytes.fill(0);
+  }
 }
 
 /** The options for a key share, whose file must be private. */

@@ -6,7 +6,7 @@
  */
 import { isSupportedSshKey, SUPPORTED_SSH_KEYS } from '../../access/ssh-signature.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { pastedLines, pastedValue, unwrapLines } from '../../base/pasted.ts';
+import { trimmedLines } from '../../base/file-text.ts';
 import { keyFingerprint } from '../../base/ssh-signature.ts';
 import { SshReader } from '../../base/ssh-wire.ts';
 
@@ -17,7 +17,6 @@ const KEY_LINE = /(?:ssh|ecdsa|sk)-[\w@.-]{1,64}\s+(AAAA[A-Za-z0-9+/]*)/g;
 const FINGERPRINT = /^(?:\d+\s+)?(SHA256:[A-Za-z0-9+/]{43})=?(?:\s|$)/;
 /** The options that limit who can use a key, as opposed to what an SSH session may do. */
 const LOGIN_RESTRICTION = /\b(?:(?:from|expiry-time)(?==)|verify-required)/i;
-const KEY_START = /^[([]?(?:(?:ssh|ecdsa|sk)-|SHA256:)/;
 const BEGIN = '---- BEGIN SSH2 PUBLIC KEY ----';
 const END = '---- END SSH2 PUBLIC KEY ----';
 
@@ -29,10 +28,7 @@ const invalid = (message: string, why: string, hint = ASK): BzzzError =>
 
 /** Whether an argument is a key or a fingerprint, as opposed to a file name. */
 export const isPastedKey = (text: string): boolean =>
-  pastedLines(text).join(' ').search(KEY_LINE) >= 0 ||
-  PRIVATE_KEY.test(text) ||
-  /(?:^|\s)(?:SHA256|MD5):|\n/.test(text) ||
-  FINGERPRINT.test(pastedValue(text));
+  text.search(KEY_LINE) >= 0 || PRIVATE_KEY.test(text) || /(?:^|\s)(?:SHA256|MD5):|\n/.test(text);
 
 /** Like {@link readSshKeys}, but returns only fingerprints, without duplicates. */
 export const sshFingerprints = (text: string, source: string): readonly string[] => [
@@ -54,7 +50,7 @@ export function readSshKeys(text: string, source: string): readonly (Uint8Array 
       'specify the .pub file; `ssh-keygen -y -f FILE` prints the public key of a private key',
     );
   }
-  const lines = unwrapLines(pastedLines(text), KEY_START, unwrappedKey);
+  const lines = trimmedLines(text);
   const found: (Uint8Array | string)[] = [];
   for (let i = 0; i < lines.length; i++) {
     const line = lines[i] ?? '';
@@ -77,18 +73,6 @@ export function readSshKeys(text: string, source: string): readonly (Uint8Array 
   }
   if (found.length > 0) return found;
   throw invalid(`${source} contains no SSH public key`, 'it is empty, or has only comments');
-}
-
-/** A comment on a line of its own must be USER@HOST, so that a damaged key is never taken for one. */
-function unwrappedKey(wrapped: string): string | undefined {
-  const value = pastedValue(wrapped);
-  if (FINGERPRINT.test(value)) return value;
-  const [, type, lines = '', comment = ''] =
-    /^(\S+)\s([^ @]+)( .*|\n[\w.-]+@[\w.-]+)?$/.exec(wrapped) ?? [];
-  const base64 = pastedValue(lines);
-  const blob = Buffer.from(base64, 'base64');
-  const isWhole = blob.toString('base64') === base64 && isSupportedSshKey(new Uint8Array(blob));
-  return isWhole ? `${type} ${base64} ${comment.trim()}` : undefined;
 }
 
 function readLine(line: string, where: string): Uint8Array | string {

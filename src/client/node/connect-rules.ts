@@ -3,8 +3,7 @@
  * that would leave the client with an account that the program did not name.
  * @module
  */
-import { pastedTokens } from '../../base/pasted-tokens.ts';
-import { isLoginText } from '../../base/token-text.ts';
+import { isLoginText, tokenWords } from '../../base/token-text.ts';
 import {
   CALLBACK,
   CONNECTOR_RULES,
@@ -54,7 +53,7 @@ function overriddenOption(options: ConnectOptions, isSaved: boolean): string | u
     return name && `"${name}" has no effect with the mock backend`;
   }
   if (login && tokens) return '"tokens" cannot be combined with "login"';
-  const hasLogin = isSaved || login || tokens?.flatMap(pastedTokens).some(isLoginText);
+  const hasLogin = isSaved || login || tokens?.flatMap(tokenWords).some(isLoginText);
   if (requireQuorum && !hasLogin) return '"requireQuorum" has no effect without a login';
   if (requireQuorum && endpoints)
     return '"requireQuorum" has no effect with "endpoints", whose hosts the client trusts';

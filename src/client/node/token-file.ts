@@ -5,9 +5,8 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
-import { pastedTokens } from '../../base/pasted-tokens.ts';
 import { checkPrivate, readSecret } from '../../base/secret-file-shell.ts';
-import { containsToken, isLoginText, isToken } from '../../base/token-text.ts';
+import { containsToken, isLoginText, isToken, tokenWords } from '../../base/token-text.ts';
 import { tokenFileFromEnv, tokenTextFromEnv, type Variables } from './token-variables.ts';
 
 const NAME_ANOTHER = 'specify a different file with BZZZ_TOKEN_FILE or --token-file';
@@ -39,7 +38,7 @@ export async function readTokens(path: string | undefined): Promise<readonly str
       hint: `save the output of \`bzzz token create\` to this file with mode 600, or ${NAME_ANOTHER}`,
     });
   }
-  return pastedTokens(fileText(bytes));
+  return tokenWords(fileText(bytes, `token file ${path}`, 'BAD_CONFIG'));
 }
 
 /**
@@ -54,7 +53,7 @@ export async function tokensFromEnv(
   const text = tokenTextFromEnv(env);
   if (text === '') return readTokens(tokenFileFromEnv(env) ?? fallbackFile);
   // `$(cat FILE)` keeps the comments and line endings of a token file.
-  const tokens = pastedTokens(text);
+  const tokens = tokenWords(text);
   if (tokens.some(isLoginText) || (tokens.length > 0 && tokens.every(isToken))) return tokens;
   throw new BzzzError('BAD_CONFIG', 'BZZZ_TOKEN does not contain a complete API token', {
     why: 'it must contain the output of `bzzz token create`, or several tokens separated by whitespace',

@@ -81,7 +81,7 @@ function derive(chain: Chain, input: AddressKey, text: string): DerivedKey & Roo
   }
   const suite = SUITES[chain];
   const path = parsePath(suite, String(text));
-  const key = input instanceof Uint8Array ? fileText(input) : input;
+  const key = input instanceof Uint8Array ? fileText(input, 'the key', 'BAD_REQUEST') : input;
   const prefix = path.slice(0, -1);
   rejectDerived(suite, key);
   const fields = typeof key === 'string' ? key : [key?.suite, key?.keyId, key?.publicKey];

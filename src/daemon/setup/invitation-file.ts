@@ -67,5 +67,5 @@ async function readText(path: string, signal: AbortSignal): Promise<string> {
     isReread: true,
     signal,
   });
-  return bytes === undefined ? '' : fileText(bytes).trim();
+  return bytes === undefined ? '' : fileText(bytes, `invitation file ${path}`, 'BAD_CONFIG').trim();
 }

@@ -4,8 +4,8 @@
  * @module
  */
 import { toHex } from '../../base/bytes.ts';
-import { fileText } from '../../base/file-text.ts';
-import { parsePastedHex } from '../../base/pasted-hex.ts';
+import { decodeText } from '../../base/file-text.ts';
+import { parseHexText } from '../../base/hex-text.ts';
 import type { EcdsaHash, MessageInput } from '../types.ts';
 import { claimedFormat, decodeEthereum } from './parse.ts';
 import { encodeTypedData } from './typed-data.ts';
@@ -45,7 +45,7 @@ function nounOf(message: Uint8Array): string | undefined {
 }
 
 function hexAsText(text: string, hash: EcdsaHash): NearMiss | undefined {
-  const bytes = parsePastedHex(text);
+  const bytes = parseHexText(text);
   const noun = typeof bytes === 'string' ? undefined : nounOf(bytes);
   const isDigest = typeof bytes !== 'string' && bytes.length === DIGEST_BYTES;
   // With SHA-256, people sign hex as text on purpose, such as the output of sha256sum.
@@ -87,7 +87,7 @@ function undecodable(input: Input): NearMiss | undefined {
   }
   const format = claimedFormat(input.message);
   const isSyntaxError = error instanceof Malformed;
-  const hint = error.hint ?? (isSyntaxError ? 'correct the input at that position' : undefined);
+  const hint = error.hint ?? (isSyntaxError ? 'correct the input' : undefined);
   if (format === undefined || hint === undefined) return undefined;
   const verdict = isSyntaxError ? 'invalid' : 'holders cannot check this';
   const problem = `${verdict} ${NOUNS[format]}: ${error.message}`;
@@ -108,7 +108,7 @@ function wrongHash(message: Uint8Array, hash: EcdsaHash): NearMiss | undefined {
 export function findNearMiss(input: Input, hash: EcdsaHash): NearMiss | undefined {
   const { message } = input;
   if (message.length > MAX_TEXT_BYTES) return undefined;
-  const text = fileText(message);
+  const text = decodeText(message) ?? '';
   return (
     hexAsText(text, hash) ??
     jsonAsText(message, text, hash) ??

@@ -4,8 +4,8 @@
  * @module
  */
 import { quoteIfOdd } from '../../base/escape.ts';
-import { fileText } from '../../base/file-text.ts';
-import { jsonSyntaxError } from '../../base/json-text.ts';
+import { decodeText } from '../../base/file-text.ts';
+import { jsonProblem } from '../../base/json-text.ts';
 import { truncate } from '../display-text.ts';
 import { exactInteger } from './amounts.ts';
 import { ensure, ensureSyntax, Malformed } from './undecodable.ts';
@@ -59,9 +59,14 @@ function exactNumber(_name: string, value: unknown, context?: { source?: string 
  */
 export function parseTypedJson(bytes: Uint8Array): unknown {
   ensure(bytes.length <= MAX_BYTES, 'the typed data is larger than 256 KiB');
-  const text = fileText(bytes);
-  const problem = jsonSyntaxError(text);
-  ensureSyntax(problem === undefined, `invalid JSON at ${problem}`);
+  const text = decodeText(bytes);
+  ensureSyntax(text !== undefined, 'the JSON is not UTF-8 text');
+  try {
+    // Without the reviver, which recurses, so that any depth is safe.
+    JSON.parse(text);
+  } catch (thrown) {
+    throw new Malformed(`invalid JSON: ${jsonProblem(thrown)}`);
+  }
   checkStructure(text);
   return JSON.parse(text, exactNumber);
 }

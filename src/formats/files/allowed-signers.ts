@@ -3,7 +3,7 @@
  * its options (ssh-keygen(1), ALLOWED SIGNERS).
  * @module
  */
-import { unquoted } from './pasted-text.ts';
+import { unindented } from './armour.ts';
 import { readSshKey } from './ssh.ts';
 import type { Expected, Outcome, PlainKey } from './types.ts';
 
@@ -21,7 +21,7 @@ export function withoutSshComment(line: string): string {
 /** Splits each line that has a key. A line of a `.pub` file has no signer. */
 const keyLines = (text: string) =>
   text.split('\n').flatMap((raw) => {
-    const line = unquoted(raw);
+    const line = unindented(raw);
     const found = line.length > MAX_LINE ? null : KEY.exec(line);
     if (found === null) return [];
     const [, principals, options = ''] = FIELDS.exec(line.slice(0, found.index).trim()) ?? [];

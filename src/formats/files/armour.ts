@@ -2,7 +2,25 @@
  * ASCII armour: base64 between BEGIN and END lines, as used by PEM, OpenSSH and OpenPGP.
  * @module
  */
-import { unquoted } from './pasted-text.ts';
+import { encodingOf } from '../../base/file-text.ts';
+
+/**
+ * Returns a file that may be binary or armoured with one character per byte (Latin-1), because
+ * comments and signed texts may be in any encoding and must keep their bytes. UTF-16 is converted to
+ * UTF-8 first, and a byte order mark is removed.
+ */
+export function armourText(bytes: Uint8Array): string {
+  const encoding = encodingOf(bytes);
+  const narrow =
+    encoding === 'utf-8' ? bytes : Buffer.from(new TextDecoder(encoding).decode(bytes));
+  return Buffer.from(narrow)
+    .toString('latin1')
+    .replace(/^\xef\xbb\xbf/, '');
+}
+
+/** Removes indentation, a trailing CR, and the byte order mark of an appended file. */
+export const unindented = (line: string): string =>
+  line.replace(/^(?:\xef\xbb\xbf)?[ \t]*/, '').replace(/\r$/, '');
 
 /** Decodes canonical base64, ignoring whitespace. Returns undefined for anything else. */
 export function fromBase64(text: string): Uint8Array | undefined {
@@ -38,7 +56,7 @@ export interface Armoured {
   readonly outside: string;
 }
 
-/** Finds all armoured blocks in a text, including indented and email-quoted ones. */
+/** Finds all armoured blocks in a text, including indented ones. */
 export function readArmour(text: string): Armoured {
   const blocks: Block[] = [];
   const outside: string[] = [];
@@ -61,7 +79,7 @@ export function readArmour(text: string): Armoured {
 }
 
 function decode(body: string): Uint8Array | undefined {
-  const lines = body.split('\n').map((line) => unquoted(line).replace(/\s/g, ''));
+  const lines = body.split('\n').map((line) => line.replace(/\s/g, ''));
   // Skip the headers. Only header lines contain a colon.
   const start = lines.findIndex((line) => line !== '' && !line.includes(':'));
   // A block that lost its line breaks looks like one long header. Treat it as damaged rather than

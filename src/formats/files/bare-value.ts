@@ -4,8 +4,8 @@
  * @module
  */
 import { fromHex } from '../../base/bytes.ts';
+import { trimmedLines } from '../../base/file-text.ts';
 import { fromBase64 } from './armour.ts';
-import { unquoted } from './pasted-text.ts';
 
 export interface BareValue {
   readonly bytes: Uint8Array;
@@ -20,7 +20,7 @@ export function readBareValue(
   text: string,
   name: 'signature' | 'publicKey',
 ): BareValue | undefined {
-  const lines = text.split('\n').map((line) => unquoted(line).trim());
+  const lines = trimmedLines(text);
   const joined = lines.join('');
   const json = parseObject(joined);
   const field = (key: keyof typeof LABELS): string | undefined => {

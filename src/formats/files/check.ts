@@ -6,7 +6,6 @@
 import { createHash, verify } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
 import { encodeSshSig } from '../../base/ssh-signature.ts';
 import { ecdsaSpki } from '../ecdsa-public-key.ts';
 import { SSH_ED25519, sshKeyType } from '../ssh-key.ts';
@@ -156,6 +155,6 @@ function checkComment(
   { signature, comment, commentSignature }: MinisignSignature,
 ): VerifyResult {
   return verifyEd25519(publicKey, encodeMinisignComment(signature, comment), commentSignature)
-    ? { valid: true, told: fileText(comment) }
+    ? { valid: true, told: new TextDecoder().decode(comment) }
     : { valid: false, why: 'the trusted comment was modified' };
 }

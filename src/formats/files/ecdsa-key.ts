@@ -5,8 +5,7 @@
 import { createPublicKey, type webcrypto } from 'node:crypto';
 import { compressedPoint } from '../ecdsa-public-key.ts';
 import type { StandardEcdsaSuite } from '../types.ts';
-import { readArmour } from './armour.ts';
-import { pastedText } from './pasted-text.ts';
+import { armourText, readArmour } from './armour.ts';
 
 const SUITES: ReadonlyMap<unknown, StandardEcdsaSuite> = new Map([
   ['P-256', 'ecdsa-p256'],
@@ -24,7 +23,7 @@ export function readEcdsaKeys(file: Uint8Array): {
   readonly keys: readonly EcdsaKey[];
   readonly hasOthers: boolean;
 } {
-  const { blocks } = readArmour(pastedText(file));
+  const { blocks } = readArmour(armourText(file));
   const keys = blocks.flatMap(({ label, bytes }) =>
     label === 'PUBLIC KEY' && bytes !== undefined ? (readKey(bytes) ?? []) : [],
   );

@@ -3,7 +3,7 @@
  * mistake.
  * @module
  */
-import { jsonSyntaxError } from '../../base/json-text.ts';
+import { jsonProblem } from '../../base/json-text.ts';
 
 /** The first match wins. */
 const KINDS: readonly (readonly [RegExp, string])[] = [
@@ -28,12 +28,12 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^\{/, 'a JSON document'],
 ];
 
-/** Encrypted files and archives. Binary ones were decoded as Windows-1252. */
+/** Encrypted files and archives. The text has one character for each byte. */
 const FOREIGN_KINDS: readonly (readonly [RegExp, string])[] = [
   [/^-----BEGIN PGP MESSAGE/, 'an OpenPGP message'],
   [/^(?:Salted__|U2FsdGVkX1)/, 'the output of `openssl enc`'],
   [/^\$ANSIBLE_VAULT;/, 'an Ansible Vault file'],
-  [/^\p{Cc}\u2039\p{Cc}/u, 'a gzip file'],
+  [/^\p{Cc}\x8b\p{Cc}/u, 'a gzip file'],
   [/^PK\p{Cc}{2}/u, 'a ZIP archive'],
   [/^\xfe\xed\xfe\xed/, 'a Java keystore'],
 ];
@@ -52,8 +52,11 @@ export function fileKind(text: string, size: number): string {
   if (size === 0) return 'an empty file';
   // Limit the input, because some patterns take quadratic time.
   const head = text.trimStart().slice(0, 4_096);
-  const syntaxError = head.startsWith('{') ? jsonSyntaxError(text) : undefined;
-  if (syntaxError !== undefined) return `invalid JSON (${syntaxError})`;
+  try {
+    if (head.startsWith('{')) JSON.parse(text);
+  } catch (thrown) {
+    return `invalid JSON (${jsonProblem(thrown)})`;
+  }
   const known = KINDS.find(([pattern]) => pattern.test(head))?.[1] ?? foreignKind(head);
   return known ?? (size === 64 ? 'a raw 64-byte signature' : 'in an unrecognized format');
 }

@@ -6,8 +6,7 @@
  * @module
  */
 import { sha256, toHex } from '../../base/bytes.ts';
-import { fromBase64 } from './armour.ts';
-import { unquoted } from './pasted-text.ts';
+import { fromBase64, unindented } from './armour.ts';
 import type { MinisignSignature, PlainKey, SignifySignature } from './types.ts';
 
 export const UNTRUSTED = 'untrusted comment: ';
@@ -80,23 +79,15 @@ function body(line: string, length: number) {
   return { algorithm, keyId: bytes.subarray(2, 10), rest: bytes.subarray(10) };
 }
 
-const KEY_IN_TEXT = /(?<![A-Za-z\d+/])RW[A-Za-z\d+/]{54}(?![A-Za-z\d+/=])/g;
-
 /**
  * Parses the keys that are on lines of their own.
  * @param text with comments already removed.
  */
 export function readMinisignKeys(text: string): readonly PlainKey[] {
   return text.split('\n').flatMap((line) => {
-    const key = line.includes('RW') ? body(unquoted(line), 32) : undefined;
+    const key = line.includes('RW') ? body(unindented(line), 32) : undefined;
     return key?.algorithm.equals(PLAIN) ? { publicKey: key.rest, keyId: key.keyId } : [];
   });
-}
-
-/** Finds a key inside a sentence or a `minisign -P` command. Returns none if there are several. */
-export function readMentionedMinisignKey(text: string): readonly PlainKey[] {
-  const [key = '', other] = new Set(text.match(KEY_IN_TEXT));
-  return other === undefined ? readMinisignKeys(key) : [];
 }
 
 /**
@@ -108,7 +99,7 @@ export function readMinisignSignature(
 ): MinisignSignature | SignifySignature | undefined {
   const raw = text.split('\n');
   const lines = raw.flatMap((line, number) =>
-    unquoted(line) === '' ? [] : { number, text: unquoted(line) },
+    unindented(line) === '' ? [] : { number, text: unindented(line) },
   );
   const [first, ...others] = lines.flatMap((line, at) => {
     const found = lines[at - 1]?.text.startsWith(UNTRUSTED) ? body(line.text, 64) : undefined;

@@ -15,7 +15,6 @@ import {
   parseSignature,
 } from './openpgp-packets.ts';
 import { readRing } from './openpgp-ring.ts';
-import { dedented } from './pasted-text.ts';
 import type { OpenPgpKey, OpenPgpSignatureFile, Unsupported } from './types.ts';
 
 /** Bounds the work: the file is hashed once per signature. */
@@ -97,11 +96,12 @@ export function readArmouredOpenPgpSignature(
     const isMessage = labelled(blocks, 'PGP MESSAGE').length > 0;
     return signaturesIn(labelled(blocks, 'PGP SIGNATURE')) ?? (isMessage ? EMBEDDED : undefined);
   }
-  const inline = splitInline(dedented(text));
+  const inline = splitInline(text);
   if (inline === undefined) {
     if (!text.includes('-----END PGP SIGNATURE-----')) return undefined;
     return {
-      unsupported: 'the file contains unsigned text outside the signed message; remove that text',
+      unsupported:
+        'the file contains unsigned text outside the signed message, or an indentation; remove it',
     };
   }
   const file = signaturesIn(labelled(readArmour(inline.signature).blocks, 'PGP SIGNATURE'));

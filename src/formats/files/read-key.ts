@@ -7,12 +7,11 @@ import { createPublicKey } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import { oidText, readSequence, TAG } from '../der.ts';
 import { countSigners, readSshKeys, withoutSshComment } from './allowed-signers.ts';
-import { readArmour } from './armour.ts';
+import { armourText, readArmour, unindented } from './armour.ts';
 import { readBareValue } from './bare-value.ts';
 import { fileKind } from './file-kind.ts';
-import { readMentionedMinisignKey, readMinisignKeys, UNTRUSTED } from './minisign.ts';
+import { readMinisignKeys, UNTRUSTED } from './minisign.ts';
 import { readOpenPgpKeys } from './openpgp-read.ts';
-import { dedented, pastedText, unquoted } from './pasted-text.ts';
 import type { KeyFile, PlainKey } from './types.ts';
 
 const DAMAGED = 'the file is corrupt or truncated';
@@ -27,7 +26,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
       why,
       hint: 'export the public key with `bzzz key export NAME --format F --out FILE`',
     });
-  const text = pastedText(bytes);
+  const text = armourText(bytes);
   if (Buffer.from(bytes.subarray(8, 12)).toString() === 'KBXf') {
     throw new BzzzError('NOT_SUPPORTED', `${path} is a GnuPG keybox, which bzzz cannot read`, {
       why: "a keybox is GnuPG's internal database, not an OpenPGP key file",
@@ -51,9 +50,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
     ...readMinisignKeys(outside),
     ...readSshKeys(outside),
   ];
-  if (found.length === 0 && blocks.length === 0) {
-    found.push(...readMentionedMinisignKey(outside), ...readBare(outside));
-  }
+  if (found.length === 0 && blocks.length === 0) found.push(...readBare(outside));
   const plain = found.filter((key) => typeof key === 'object');
   const keys = openPgp?.keys ?? [];
   if (plain.length > 0 || (keys.length > 0 && !openPgp?.otherType))
@@ -67,7 +64,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
   }
   if (openPgp?.hasRevocation)
     throw noKey('the file is a revocation certificate; append it to the key file');
-  const kind = fileKind(dedented(text), bytes.length);
+  const kind = fileKind(text, bytes.length);
   throw noKey(/public key|allowed signers/.test(kind) ? DAMAGED : `the file is ${kind}`);
 }
 
@@ -77,7 +74,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
  */
 function withoutComments(text: string): string {
   const isComment = (line: string): boolean => line.startsWith('#') || line.startsWith(UNTRUSTED);
-  const lines = text.split('\n').map(unquoted);
+  const lines = text.split('\n').map(unindented);
   return lines.map((line) => (isComment(line) ? '' : withoutSshComment(line))).join('\n');
 }
 

@@ -3,11 +3,11 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import { armourText } from './armour.ts';
 import { readBareValue } from './bare-value.ts';
 import { fileKind } from './file-kind.ts';
 import { readMinisignSignature, UNTRUSTED } from './minisign.ts';
 import { readArmouredOpenPgpSignature, readBinaryOpenPgpSignature } from './openpgp-read.ts';
-import { dedented, pastedText } from './pasted-text.ts';
 import { cannotVerify } from './results.ts';
 import { readSshSignature } from './ssh.ts';
 import type { SignatureFile, Unsupported } from './types.ts';
@@ -28,11 +28,11 @@ const READERS: readonly (readonly [marker: string, read: (text: string) => Found
  */
 export function readSignatureFile(bytes: Uint8Array, path: string): SignatureFile {
   if (bytes.length === SIGNATURE_BYTES) return { form: 'raw', signature: bytes };
-  const text = pastedText(bytes);
+  const text = armourText(bytes);
   const found = readBinaryOpenPgpSignature(bytes) ?? readText(text);
   if (found !== undefined && 'unsupported' in found) throw cannotVerify(found);
   if (found !== undefined) return found;
-  const kind = fileKind(dedented(text), bytes.length);
+  const kind = fileKind(text, bytes.length);
   throw new BzzzError('BAD_USAGE', `${path} is not a valid signature file`, {
     why: kind.includes('signature') ? 'the file is corrupt or truncated' : `the file is ${kind}`,
     hint: 'specify a signature file written by `bzzz sign NAME --file F --out FILE` or another signing tool',

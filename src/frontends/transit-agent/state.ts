@@ -22,7 +22,7 @@ const TOKEN = /^[!-~]{32,}$/;
 
 async function readOrCreate(path: string, generate: () => string | Buffer): Promise<string> {
   const stored = await readPrivateFile(path, FILE_BYTES);
-  if (stored !== undefined) return fileText(stored).trim();
+  if (stored !== undefined) return fileText(stored, path, 'BAD_CONFIG').trim();
   try {
     await writePrivateFile(path, Buffer.from(generate()), 'create');
   } catch (thrown) {

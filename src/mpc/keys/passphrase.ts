@@ -15,7 +15,7 @@
  * @module
  */
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
-import { fileText } from '../../base/file-text.ts';
+import { encodingOf } from '../../base/file-text.ts';
 
 const BYTE_ORDER_MARKS = [
   { encoding: 'utf-8', mark: Uint8Array.of(0xef, 0xbb, 0xbf) },
@@ -40,7 +40,7 @@ export function passphraseCandidates(file: Uint8Array): readonly Uint8Array[] {
     withoutLineEnd(file),
     normalizedPassphrase(exact, 'NFD'),
     // Windows-1252, or UTF-16 without a mark. It is not first, because random bytes look the same.
-    utf8Bytes(trimmed(fileText(file)).normalize('NFC')),
+    utf8Bytes(trimmed(guessedText(file)).normalize('NFC')),
   ];
   const distinct = all.filter(
     (one, at) => one.length > 0 && all.findIndex((other) => equalBytes(one, other)) === at,
@@ -99,5 +99,23 @@ function decodeWithBom(file: Uint8Array): Uint8Array | undefined {
   } catch {
     // Not valid UTF-16, so the file only happens to start with the bytes of a byte order mark.
     return undefined;
+  }
+}
+
+/** Also reads Windows-1252, and UTF-16 without a byte order mark, in which ASCII has a zero byte. */
+function guessedText(file: Uint8Array): string {
+  const [first, second = first] = file;
+  const isWide = (first === 0) !== (second === 0);
+  const encoding = isWide ? (second === 0 ? 'utf-16le' : 'utf-16be') : encodingOf(file);
+  if (encoding !== 'utf-8') return new TextDecoder(encoding).decode(file);
+  return strictText(file, encoding) ?? new TextDecoder('windows-1252').decode(file);
+}
+
+/** Unlike `decodeText`, it accepts a NUL. */
+function strictText(bytes: Uint8Array, encoding: string): string | undefined {
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    return undefined; // The passphrase is binary, and every byte of it counts.
   }
 }

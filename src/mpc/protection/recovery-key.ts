@@ -7,7 +7,7 @@
 import { hkdfSync } from 'node:crypto';
 import { bech32 } from '@scure/base';
 import { BzzzError } from '../../base/errors.ts';
-import { pastedLines, pastedValue, unwrapLines } from '../../base/pasted.ts';
+import { trimmedLines } from '../../base/file-text.ts';
 import type { Random } from '../../base/ports.ts';
 import { ageRecipient } from '../../formats/age-key.ts';
 import { reveal, Secret } from '../../threshold/secret.ts';
@@ -30,20 +30,13 @@ export function decodeKey(prefix: string, text: string): Uint8Array | undefined 
   return key && key.length === KEY_BYTES ? key : undefined;
 }
 
-/** Splits pasted text into lines without comments. */
+/** Splits text into lines without comments. */
 export const uncommentedLines = (text: string): readonly string[] =>
-  pastedLines(text).map((line) => line.replace(/#.*/s, '').trim());
+  trimmedLines(text).map((line) => line.replace(/#.*/s, '').trim());
 
-/**
- * Returns the age identities of any type in pasted text. They may be invalid. Other lines are
- * ignored, because wrapping turns the end of a comment into one.
- */
+/** Returns the age identities of any type in a text, which may be invalid. Other lines are ignored. */
 export const ageIdentitiesIn = (text: string): readonly string[] =>
-  unwrapLines(
-    uncommentedLines(text),
-    /^\W*AGE-/i,
-    (wrapped) => /^AGE-SECRET-KEY-1\w{58}$/i.exec(pastedValue(wrapped))?.[0],
-  ).filter((line) => /^AGE-(?:SECRET-KEY|PLUGIN)-/i.test(line));
+  uncommentedLines(text).filter((line) => /^AGE-(?:SECRET-KEY|PLUGIN)-/i.test(line));
 
 export class RecoveryKey implements RecoveryPublicKey, Disposable {
   readonly recipient: string;

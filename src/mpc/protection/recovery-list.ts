@@ -7,7 +7,6 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { pastedValue, unwrapLines } from '../../base/pasted.ts';
 import { isPeerId } from '../../roster/reference.ts';
 import { isSafeX25519Key } from './curve25519.ts';
 import {
@@ -54,8 +53,7 @@ export function parseRecoveryList(text: string, source = 'recovery list'): Recov
   if (Buffer.byteLength(text) > MAX_RECOVERY_LIST_BYTES)
     throw invalid(source, `the size exceeds the limit of ${MAX_RECOVERY_LIST_BYTES} bytes`);
   const lines = new Map<string, RecoveryLine>();
-  const contents = unwrapLines(uncommentedLines(text), /^\S+ \W*age1/, unwrappedLine);
-  for (const [i, content] of contents.entries()) {
+  for (const [i, content] of uncommentedLines(text).entries()) {
     if (content === '') continue;
     const where = `${source}, line ${i + 1}`;
     if (/AGE-SECRET-KEY-/i.test(content)) throw invalid(where, 'this is a private key');
@@ -71,12 +69,6 @@ export function parseRecoveryList(text: string, source = 'recovery list'): Recov
     lines.set(fields.join(' '), line);
   }
   return [...lines.values()];
-}
-
-function unwrappedLine(wrapped: string): string | undefined {
-  const [, host, rest = ''] = /^[([]?(\S+) (.*)$/s.exec(wrapped) ?? [];
-  const keys = /^(age1\w{58})(bzzzpass1\w{58})$/.exec(pastedValue(rest));
-  return keys ? `${host} ${keys[1]} ${keys[2]}` : undefined;
 }
 
 /**

@@ -8,7 +8,6 @@ import { open, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { utf8Bytes } from '../../../base/bytes.ts';
 import { BzzzError, errorText, systemCode } from '../../../base/errors.ts';
-import { fileText } from '../../../base/file-text.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type ExecProgram, runProgram } from '../../terminal/exec-program.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
@@ -18,7 +17,8 @@ const RECORD_BYTES = 256;
 const UNUSABLE = ['ENOENT', 'ENAMETOOLONG', 'ELOOP', 'EISDIR', 'ENXIO', 'EACCES', 'EPERM', 'EROFS'];
 
 /** A crash or a full disk can leave a new record empty. */
-const isRecord = (bytes: Uint8Array): boolean => /^[\da-f]*$/.test(fileText(bytes).trim());
+const isRecord = (bytes: Uint8Array): boolean =>
+  /^[\da-f]*$/.test(Buffer.from(bytes).toString().trim());
 
 export class Reload {
   readonly #context: Context;
@@ -67,7 +67,11 @@ export class Reload {
     if (!(await this.#isUsable())) return undefined;
     return updateOutput(this.#context, this.#record, OPTIONS, async (before, write) => {
       // The file may have been swapped since the check.
-      if (before === undefined || !isRecord(before) || fileText(before).trim() === serial)
+      if (
+        before === undefined ||
+        !isRecord(before) ||
+        Buffer.from(before).toString().trim() === serial
+      )
         return undefined;
       onStart();
       const failure = await runProgram(this.#program, this.#context.io.env, '');

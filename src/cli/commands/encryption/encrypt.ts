@@ -7,7 +7,6 @@ import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { pastedValue } from '../../../base/pasted.ts';
 import { limitText } from '../../../base/size-text.ts';
 import { checkEncryptable } from '../../../client/confirmed-key.ts';
 import { hostRandom } from '../../../client/host-clock.ts';
@@ -36,7 +35,7 @@ const isEncrypted = ({ head }: ExistingFile): boolean =>
 
 /** @throws BAD_USAGE. The error omits the text, which may be a private key. */
 function recipientOf(text: string): Uint8Array {
-  const recipient = decodeKey('age', pastedValue(text));
+  const recipient = decodeKey('age', text.trim());
   try {
     // This rejects points of small order.
     if (recipient !== undefined && wrapFileKey(recipient, new Uint8Array())) return recipient;

@@ -70,7 +70,7 @@ export function addEncryption(program: Command, act: Act): void {
     .option('--associated-data <base64>', 'Data with which the ciphertext was created (tdh2 keys)')
     .addHelpText(
       'after',
-      '\nUnlike age, bzzz also reads armor that was rewrapped, quoted or saved as UTF-16.\n' +
+      '\nUnlike age, bzzz also reads armor that was rewrapped, indented or saved as UTF-16.\n' +
         'It parses headers as strictly as age does.',
     )
     .action(

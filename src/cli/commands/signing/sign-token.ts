@@ -59,9 +59,10 @@ function lifetimeClaims(
  * Returns the payload. The text is edited instead of re-encoded, because `JSON.parse` rounds large
  * numbers. A random `jti` keeps others from guessing the token and looking up its signature.
  */
-function payloadOf(text: string, { file, ttl }: TokenOptions): string {
+function payloadOf(input: Uint8Array, { file, ttl }: TokenOptions): string {
   const example = `specify claims such as '{"iss":"lab","sub":"ci"}'`;
   const source = file === undefined || file === '-' ? 'the input' : file;
+  const text = fileText(input, `invalid claims: ${source}`);
   const value = parseJsonText(text, `invalid claims: ${source}`, 'BAD_USAGE', example);
   const problem = objectProblem(value, text);
   if (problem !== undefined) throw invalidClaims(`${source} ${problem}`, example);
@@ -104,7 +105,7 @@ export async function prepareToken(
   options: TokenOptions,
 ): Promise<PreparedSignature> {
   const input = await readMessage(options, dash, context.io.stdin);
-  const payload = payloadOf(fileText(input), options);
+  const payload = payloadOf(input, options);
   return async (view, sign) => {
     const key = signingKeyOf(view);
     const message = encodeJws(headerOf(key, options.alg), payload);

@@ -7,7 +7,7 @@
 import { isUtf8 } from 'node:buffer';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { pastedText } from '../../../formats/files/pasted-text.ts';
+import { armourText } from '../../../formats/files/armour.ts';
 import { FILE_FORMATS } from '../../../formats/files/types.ts';
 import { ECDSA_HASHES } from '../../../formats/types.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
@@ -180,7 +180,7 @@ function isToolFormat(file: Uint8Array): boolean {
   if (isRawSize(file.length)) return false;
   const isPacket =
     [0x88, 0x89, 0xc2].includes(file[0] ?? 0) && file.length > SIGNATURE_BYTES.ed25519;
-  return isPacket || /-----BEGIN |untrusted comment: /.test(pastedText(file));
+  return isPacket || /-----BEGIN |untrusted comment: /.test(armourText(file));
 }
 
 const tooLarge = (what: string): BzzzError =>
@@ -206,7 +206,7 @@ async function signatureOf(options: VerifyOptions): Promise<Uint8Array> {
   if (isToolFormat(bytes)) return bytes;
   // Imported here, because its libraries would slow down the start of every command.
   const { readBareValue } = await import('../../../formats/files/bare-value.ts');
-  const bare = readBareValue(pastedText(bytes), 'signature')?.bytes;
+  const bare = readBareValue(armourText(bytes), 'signature')?.bytes;
   const signature = bare !== undefined && bare.length >= SIGNATURE_BYTES.ed25519 ? bare : bytes;
   if (signature.length > 512) throw tooLarge(path);
   return signature;
@@ -434,7 +434,7 @@ corrupt (BAD_USAGE), or if bzzz cannot decide (NOT_SUPPORTED) and you need the o
 Omit --file if the signature file contains the message. Unlike the key and signature files, the
 signed file is not normalized.
 
-Supported keys and signatures, in UTF-8 or UTF-16, also with email quoting or surrounding text:
+Supported keys and signatures, also with surrounding text:
   OpenPGP version 4  Armored blocks or a binary keyring; detached or cleartext-signed
   minisign, signify  Key files or RW... lines; prehashed, legacy, detached or embedded
   SSH                .pub lines or allowed_signers; the output of \`ssh-keygen -Y sign\`

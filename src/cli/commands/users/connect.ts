@@ -199,7 +199,7 @@ function savedHistory(context: Context, clusterId: ClusterId): ListHistory {
   const { env, err } = context.io;
   const path = join(stateFolder(env) ?? '/.local/state/bzzz', `${clusterId}.history`);
   const parse = (bytes: Uint8Array | undefined): readonly SignedList[] =>
-    bytes?.length ? parseHistory(fileText(bytes), clusterId, path) : [];
+    bytes?.length ? parseHistory(fileText(bytes, path), clusterId, path) : [];
   let lists: readonly SignedList[] | undefined;
   return {
     async read() {

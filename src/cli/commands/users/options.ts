@@ -77,7 +77,8 @@ export async function readText(
     new BzzzError('TOO_LARGE', `${what} is larger than ${limitText(maxBytes)}`, {
       hint: 'check that this is the right file',
     });
-  return fileText(await readFileOrStdin(path, io.stdin, maxBytes, tooLarge));
+  const bytes = await readFileOrStdin(path, io.stdin, maxBytes, tooLarge);
+  return fileText(bytes, path === '-' ? 'standard input' : path);
 }
 
 /** @param value a file, `-`, a pasted key or a fingerprint. */

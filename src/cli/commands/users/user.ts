@@ -11,8 +11,8 @@ import { findUser } from '../../../access/permissions.ts';
 import { fingerprintOfKey } from '../../../access/ssh-signature.ts';
 import type { Credential } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { pastedTokens } from '../../../base/pasted-tokens.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
+import { tokenWords } from '../../../base/token-text.ts';
 import type { Edit } from '../../../client/admin/change.ts';
 import { trustedLink } from '../../../client/known-hosts.ts';
 import { createLoginFile, loginFromTokens } from '../../../client/node/login-file.ts';
@@ -59,7 +59,7 @@ async function loginFileAt(
 ): Promise<{ fingerprint: string; exists: boolean; save?: () => Promise<void> }> {
   // If the path is unusable, `save` reports the reason.
   const isFile = (await stat(path).catch(() => undefined))?.isFile();
-  const lines = isFile ? pastedTokens(await readText(context, path)) : [];
+  const lines = isFile ? tokenWords(await readText(context, path)) : [];
   const existing = loginFromTokens(lines, context.io.env, {})?.credential;
   if (existing?.type === 'key') {
     const key = signingKeyOf(Buffer.from(existing.seed, 'base64url'));

@@ -15,8 +15,8 @@ import { fromHex, toBase32, toHex } from '../../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../../base/codec.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { withoutSpace } from '../../../base/file-text.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { pastedValue } from '../../../base/pasted.ts';
 import type { Signer } from '../../../base/ports.ts';
 import { JTI_BYTES } from '../../runtime/wire.ts';
 
@@ -85,7 +85,7 @@ export function openEnrollmentToken(text: string, clusterId: ClusterId): Enrollm
 }
 
 function unwrap(text: string): Uint8Array {
-  const packed = pastedValue(text).toLowerCase();
+  const packed = withoutSpace(text).toLowerCase();
   if (!packed.startsWith(PREFIX)) throw invalidToken(`the token must start with ${PREFIX}`);
   if (packed.length > MAX_TOKEN_LENGTH) throw invalidToken('the token is too long');
   const body = packed.slice(PREFIX.length);
