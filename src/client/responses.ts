@@ -1,6 +1,6 @@
 /**
- * Decodes the daemon's HTTP responses into JSON values, bytes or errors, and encodes query strings.
- * Pure.
+ * Decodes the daemon's HTTP responses into JSON values, bytes or errors, and encodes paths and query
+ * strings. Pure.
  * @module
  */
 
@@ -9,7 +9,7 @@ import { HTTPS_REQUIRED, SET_TOKEN } from '../base/hints.ts';
 import { readProgressLines } from '../base/progress-lines.ts';
 import { limitText } from '../base/size-text.ts';
 import { sanitizeText } from '../formats/display-text.ts';
-import type { HostResponse } from './host.ts';
+import type { HostRequest, HostResponse } from './host.ts';
 
 /** Maximum size of a response body. */
 export const MAX_BYTES = 256 * 1_048_576;
@@ -26,6 +26,18 @@ export function queryText(query: QueryValues): string {
     v === undefined ? [] : [`${encodeURIComponent(k)}=${encodeURIComponent(v)}`],
   );
   return given.length === 0 ? '' : `?${given.join('&')}`;
+}
+
+/** Returns the method of a route such as `GET /v1/keys/{name}`, and its path with these values. */
+export function requestLine(
+  route: string,
+  values: Readonly<Record<string, string>> = {},
+): readonly [method: HostRequest['method'], path: string] {
+  const [method, pattern = ''] = route.split(' ');
+  const path = pattern.replaceAll(/\{(\w+)\}/g, (_, name) =>
+    encodeURIComponent(values[name] ?? ''),
+  );
+  return [method as HostRequest['method'], path];
 }
 
 /** Strips the prefix that error codes have on record routes, as in `UCXL-404-NOT_FOUND`. */
@@ -159,14 +171,18 @@ export async function readBytes(
 }
 
 /**
- * Reads the JSON body of a successful response.
+ * Reads the body of a successful response.
  * @throws the daemon's error for any other status; TOO_LARGE.
  */
-export async function readJson(response: HostResponse): Promise<unknown> {
-  const text = new TextDecoder().decode(await readBytes(response));
+export async function readText(response: HostResponse, maxBytes?: number): Promise<string> {
+  const text = new TextDecoder().decode(await readBytes(response, maxBytes));
   if (isErrorStatus(response.status)) throw decodeError(response.status, text);
-  return parseBody(text);
+  return text;
 }
+
+/** Like {@link readText}, for JSON. */
+export const readJson = async (response: HostResponse): Promise<unknown> =>
+  parseBody(await readText(response));
 
 /**
  * Reads a response of the type `PROGRESS_TYPE`, whose status is sent before the outcome is known.

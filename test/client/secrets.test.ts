@@ -13,6 +13,7 @@ import { hostCertificate, pinOf } from '../../src/auth/listener/certificate.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { connect } from '../../src/client/node/connect.ts';
+import { dial } from '../../src/client/node/dial.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import { HttpHost } from '../../src/client/node/http-host.ts';
 import { NetworkHarness } from '../auth/harness.ts';
@@ -117,7 +118,7 @@ describe('with two hosts that take turns at one address', () => {
 
   it('each host receives only its own token', async () => {
     const { a, b, address, endpoint } = await setUp();
-    const host = new HttpHost(endpoint);
+    const host = new HttpHost(endpoint, { dial });
     onTestFinished(() => host.close());
     const { signal } = new AbortController();
     const send = async (isRepeatable: boolean): Promise<void> => {

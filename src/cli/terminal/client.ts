@@ -1,65 +1,53 @@
 /**
- * The command line's HTTP client for the control API. It connects through the daemon's Unix socket
- * or to a remote endpoint, retries while the daemon is starting, opens the connections of event
- * streams, and explains connection errors.
+ * The commands' view of the client library. The library's transport sends each request, its
+ * dispatcher fails over, and its checks verify the response. This class adds what a terminal needs:
+ * Ctrl-C, `--timeout`, progress, notes about outages, and errors that name commands.
+ *
+ * It loads the dispatcher, TLS and the checks only when a call needs them. The library's `Client`
+ * loads everything, which would slow down a command on the local socket.
  * @module
  */
 
-import { type IncomingMessage, request } from 'node:http';
-import { connect } from 'node:net';
+import type { IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PeerId } from '../../base/brands.ts';
 import type { ChannelEvent } from '../../base/channel-message.ts';
 import { durationText } from '../../base/duration-text.ts';
-import { BzzzError, systemCode } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
-import { type ProgressDeadline, progressDeadline } from '../../base/progress-deadline.ts';
+import { progressDeadline } from '../../base/progress-deadline.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import { explicitDefaults, isFileRead, rejectsConsistent } from '../../client/consistent-reads.ts';
 import { isChecked, keyFieldOf, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
-import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
+import type { HostRequest } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
-import { hostClock, idleClock } from '../../client/host-clock.ts';
+import { hostClock } from '../../client/host-clock.ts';
 import { PUBLIC_KEY_HEADER } from '../../client/key-selection.ts';
 import type { PinnedKey } from '../../client/known-names.ts';
-import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
-import type { Connection } from '../../client/node/dial.ts';
-import { type Endpoint, onlyPin } from '../../client/node/endpoints.ts';
-import { STEP_BYTES, sendBody } from '../../client/node/send-body.ts';
+import type { Endpoint } from '../../client/node/endpoints.ts';
+import { HttpHost, type HttpResponse, isBrokenConnection } from '../../client/node/http-host.ts';
 import type { HeaderObserver } from '../../client/node/token-warnings.ts';
 import { forEitherRelease } from '../../client/previous-release.ts';
 import {
-  decodeError,
-  isErrorStatus,
+  checkStatus,
   parseBody,
   queryText,
   readAfterProgress,
+  readText,
+  requestLine,
 } from '../../client/responses.ts';
 import { interrupted, withoutInterruption } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
 import type { RouteInput, Routes } from '../../client/types.ts';
-import { noAccess } from '../../node/control-socket/find-socket.ts';
-import type { SocketAddress } from '../../node/control-socket/socket.ts';
-import { maxSocketPathBytes } from '../../system/platform.ts';
 import type { WatchedVersion } from '../../ucxl/versions/queries/watch.ts';
-import type { Failover } from './failover.ts';
+import type { Attempt, Failover } from './failover.ts';
+import { LocalDaemon, type LocalOptions } from './local-daemon.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
-import type {
-  ClientCall,
-  OnProgress,
-  RouteArgs,
-  RouteName,
-  RouteResult,
-  Upload,
-} from './routes.ts';
+import type { ClientCall, OnProgress, RouteArgs, RouteName, RouteResult } from './routes.ts';
 
-export interface ClientOptions {
-  /** The socket path, or a function that locates the socket before each connection attempt. */
-  readonly socketPath: string | (() => Promise<SocketAddress>);
-  /** The daemon's data directory. It is used to detect a daemon that is still starting. */
-  readonly dataDir?: string | undefined;
+export interface ClientOptions extends LocalOptions {
   /** A remote daemon to use instead of the socket. */
   readonly endpoint?: Endpoint | undefined;
   /** Chooses among several remote daemons, in place of `endpoint`. */
@@ -72,22 +60,10 @@ export interface ClientOptions {
   readonly timeoutMs: number;
   /** Whether a transfer extends the timeout of any call, and not only of one with `onProgress`. */
   readonly isIdleTimeout?: boolean;
-  /** How long to retry connecting, because the daemon may be starting or busy. @default 0 */
-  readonly connectRetryMs?: number;
-  /** Replaces the default hint when no daemon is running. */
-  readonly startHint?: string;
-  /** Whether a failure to connect means that the user has not logged in. */
-  readonly isLoginMissing?: boolean;
-  /** Called on the first retry. */
-  readonly onWait?: () => void;
   /** Reports an outage that a call waits out, or a gap in a stream. */
   readonly onWarning?: (text: string) => void;
   /** Receives the headers of each response from a remote daemon. */
   readonly onRemoteHeaders?: HeaderObserver;
-  /** Shared by the clients that derive from one another. See {@link ControlClient.clockAheadMs}. */
-  readonly measured?: { clockAheadMs?: number };
-  /** Shared in the same way. The checks of one request can have the same warning. */
-  readonly warned?: Set<string>;
   /** Times calls, streams and reconnection. */
   readonly clock?: Clock;
   /** Aborts every call with INTERRUPTED. */
@@ -100,12 +76,27 @@ export interface ControlEvent {
   readonly data: unknown;
 }
 
-type Method = 'GET' | 'POST' | 'DELETE';
+/** Controls a request whose response has begun. */
+interface Exchange {
+  /** Extends the timeout for bytes that have arrived. */
+  advance(bytes: number): void;
+  readonly onProgress: OnProgress;
+  /** Ends a response that is read later. */
+  close(reason?: BzzzError): void;
+  explain(thrown: unknown): BzzzError;
+}
+
+/** Shared by the clients that derive from one another. */
+interface Shared {
+  clockAheadMs?: number;
+  /** The checks of one request can have the same warning. */
+  readonly warned: Set<string>;
+}
+
+type Method = HostRequest['method'];
 
 const OCTETS = 'application/octet-stream';
 
-/** The delay between connection attempts. */
-const RETRY_MS = 50;
 /** The delay before a request is sent again after a network failure. */
 const RESEND_MS = 1_000;
 /** How long a request that needs only one host waits for witnesses to confirm its key. */
@@ -113,38 +104,48 @@ const WITNESS_MS = 5_000;
 /** The least time that a daemon gets to start its response to a request for a stream. */
 const STREAM_OPEN_MS = 30_000;
 
-/**
- * The hint for a failed connection to the system service's group socket. The service may be running
- * without that socket.
- */
-const GROUP_HINT =
-  'check the service with `sudo systemctl status bzzz`, or use `sudo bzzz` to bypass the group socket';
-
 const noConsistentListing = (): BzzzError =>
   new BzzzError('BAD_REQUEST', 'cannot list files consistently', {
     why: 'the host runs release 0.7, which lists only its own copy',
     hint: 'upgrade the hosts, or accept that copy with --stale (--ack local for a write)',
   });
 
+const hostOf = (options: ClientOptions): Attempt['host'] =>
+  options.endpoint === undefined
+    ? new LocalDaemon(options)
+    : new HttpHost(options.endpoint, {
+        dial: async (...given) => (await import('../../client/node/dial.ts')).dial(...given),
+        isUnpooled: true,
+      });
+
 /** Each call opens its own connection. */
 export class ControlClient implements HostClient {
   readonly #options: ClientOptions;
-  #hasWaited = false;
-  /** The socket of the last connection attempt. */
-  #socket: SocketAddress;
-  /** For one attempt of a failover: the connection that won the race, and the original call. */
-  #attempt: { readonly connection: Connection | undefined; readonly call: object } | undefined;
+  /** Serves the calls unless there is a failover. */
+  readonly #host: Attempt['host'];
+  readonly #shared: Shared;
 
-  constructor(options: ClientOptions) {
-    this.#options = { measured: {}, warned: new Set(), ...options };
-    const { socketPath, endpoint } = options;
-    const path = endpoint?.name ?? (typeof socketPath === 'string' ? socketPath : '');
-    this.#socket = { path, access: 'owner' };
+  constructor(
+    options: ClientOptions,
+    host = hostOf(options),
+    shared: Shared = { warned: new Set() },
+  ) {
+    this.#options = options;
+    this.#host = host;
+    this.#shared = shared;
+  }
+
+  get #hosts(): readonly Attempt['host'][] {
+    return this.#options.failover?.hosts ?? [this.#host];
+  }
+
+  get #endpoint(): Endpoint | undefined {
+    return this.#hosts[0]?.endpoint;
   }
 
   /** The daemon's address, for messages. */
   get name(): string {
-    return this.#endpoint?.name ?? this.#socket.path;
+    return (this.#hosts[0] ?? this.#host).name;
   }
 
   /** The peer ID of the current host. Only a login knows it. */
@@ -152,81 +153,44 @@ export class ControlClient implements HostClient {
     return this.#endpoint?.peerId;
   }
 
-  /** How far this machine's clock is ahead of the `Date` header of the latest response. */
-  get clockAheadMs(): number | undefined {
-    return this.#options.measured?.clockAheadMs;
-  }
-
-  #measureClock(response: IncomingMessage): IncomingMessage {
-    const [{ measured }, hostMs] = [this.#options, Date.parse(response.headers.date ?? '')];
-    if (measured && Number.isFinite(hostMs)) measured.clockAheadMs = Date.now() - hostMs;
-    return response;
-  }
-
   get login(): Endpoint['login'] {
     return this.#endpoint?.login;
   }
 
-  get #endpoint(): Endpoint | undefined {
-    return this.#options.failover?.endpoints[0] ?? this.#options.endpoint;
+  /** How far this machine's clock is ahead of the `Date` header of the latest response. */
+  get clockAheadMs(): number | undefined {
+    return this.#shared.clockAheadMs;
   }
 
-  /** Runs `work` with a client for one daemon, and again for each failover. */
-  #onAnyHost<T>(
-    method: Method,
-    path: string,
-    call: ClientCall,
-    work: (client: ControlClient, call: ClientCall) => Promise<T>,
-  ): Promise<T> {
-    const { failover, signal } = this.#options;
-    if (failover === undefined) return work(this, call);
-    const request = { method, path, call, limitMs: this.#limitMs(call), signal };
-    return failover.run(request, (attempt) => {
-      const client = this.#on(attempt);
-      client.#attempt = { connection: attempt.connection, call: request };
-      return work(client, attempt.call);
-    });
-  }
-
-  #on({
-    endpoint,
-    signal,
-  }: {
-    readonly endpoint: Endpoint;
-    readonly signal?: AbortSignal;
-  }): ControlClient {
-    const client = new ControlClient({ ...this.#options, endpoint, failover: undefined });
-    return signal === undefined ? client : client.until(signal);
+  #with(changes: Partial<ClientOptions>, host = this.#host): ControlClient {
+    return new ControlClient({ ...this.#options, ...changes }, host, this.#shared);
   }
 
   /** Returns a client for each witness of a login, unless the user has chosen the host. */
   async witnesses(): Promise<readonly ControlClient[] | undefined> {
     const { failover, signal } = this.#options;
     const witnesses = await failover?.witnesses?.({ limitMs: this.#limitMs({}), signal });
-    return witnesses?.map((endpoint) => this.#on({ endpoint }));
+    return witnesses?.map((host) => this.#with({ failover: undefined }, host));
   }
 
   allHosts(): readonly ControlClient[] {
-    return this.#options.failover?.endpoints.map((endpoint) => this.#on({ endpoint })) ?? [this];
+    const hosts = this.#options.failover?.hosts;
+    return hosts?.map((host) => this.#with({ failover: undefined }, host)) ?? [this];
   }
 
   warn(text: string): void {
-    const { warned, onWarning } = this.#options;
-    if (!warned?.has(text)) onWarning?.(text);
-    warned?.add(text);
+    if (!this.#shared.warned.has(text)) this.#options.onWarning?.(text);
+    this.#shared.warned.add(text);
   }
 
   /** Returns a client for the same daemon whose calls are also aborted by `signal`. */
   until(signal: AbortSignal): ControlClient {
-    return new ControlClient({
-      ...this.#options,
-      signal: AbortSignal.any([signal, ...this.#signals()]),
-    });
+    return this.#with({ signal: anyOf(signal, this.#options.signal) });
   }
 
   /** Returns a client for the same daemon whose reads of files need a quorum, or need none. */
   withConsistency(consistent: boolean): ControlClient {
-    return new ControlClient({ ...this.#options, consistent });
+    return this.#with({ consistent });
   }
 
   /** A login names the defaults, because it could otherwise fail over to a host of 0.7. */
@@ -295,19 +259,8 @@ export class ControlClient implements HostClient {
 
   /** Like `invoke`, but believes the serving host. Use it if a false response can do no harm. */
   unchecked<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
-    const {
-      path: params = {},
-      body: json,
-      ...call
-    } = (input ?? {}) as ClientCall & {
-      readonly path?: Readonly<Record<string, string>>;
-      readonly body?: unknown;
-    };
-    const [method, template = ''] = route.split(' ');
-    const path = template.replaceAll(/\{(\w+)\}/g, (_, name) =>
-      encodeURIComponent(params[name] ?? ''),
-    );
-    return this.call(method as Method, path, { ...call, json });
+    const { path, body: json, ...call } = Object(input);
+    return this.call(...requestLine(route, path), { ...call, json });
   }
 
   /**
@@ -329,72 +282,22 @@ export class ControlClient implements HostClient {
    * host goes dead, a request that is safe to repeat is sent again until the timeout.
    */
   text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
-    return this.#onAnyHost(method, path, call, (client, one) => {
-      const limit = progressDeadline(this.#options.clock ?? idleClock, {
-        idleMs: this.#limitMs(one),
-      });
-      // A host must not be able to extend a timeout that the command has chosen for this call.
-      const isDefault = this.#options.isIdleTimeout && call.timeoutMs === undefined;
-      return client
-        .#text(method, path, one, limit, isDefault ? limit.advance : undefined)
-        .finally(limit.end);
-    });
-  }
-
-  async #text(
-    method: Method,
-    path: string,
-    call: ClientCall,
-    limit: ProgressDeadline,
-    onReceived?: (bytes: number) => void,
-  ): Promise<string> {
-    const limitMs = this.#limitMs(call);
-    const timeout = limit.signal;
-    const isIdle = this.#options.isIdleTimeout === true || call.onProgress !== undefined;
-    const onProgress: OnProgress = (phase, bytes) => {
-      // The daemon enforces the minimum rate of uploads and replication.
-      if (isIdle) limit.advance(Number.POSITIVE_INFINITY);
-      call.onProgress?.(phase, bytes);
-    };
-    const wantsProgress = call.onProgress || (isIdle && path === '/v1/records/put');
+    const { isIdleTimeout } = this.#options;
+    const wantsProgress = call.onProgress || (isIdleTimeout && path === '/v1/records/put');
     const headers = wantsProgress ? { accept: `application/json, ${PROGRESS_TYPE}` } : {};
-    const signal = AbortSignal.any([timeout, ...this.#signals()]);
-    const explain = (thrown: unknown): BzzzError =>
-      this.#explain(thrown, timeout, `${method} ${path}`, limitMs);
-    const attempt = async (): Promise<string> => {
-      const response = await this.#open(method, path, { ...call, onProgress }, headers, signal);
-      try {
-        if (response.headers['content-type'] === PROGRESS_TYPE)
-          return await readAfterProgress(response, (bytes) => onProgress('replicating', bytes));
-        const text = await readText(response, onReceived);
-        const status = response.statusCode ?? 0;
-        if (isErrorStatus(status)) throw decodeError(status, text);
-        return text;
-      } catch (thrown) {
-        throw this.login && !signal.aborted ? withoutInterruption(thrown) : thrown;
-      }
+    // A host must not be able to extend a timeout that the command has chosen for this call.
+    const isExtensible = isIdleTimeout && call.timeoutMs === undefined;
+    const read = (response: HttpResponse, { advance, onProgress }: Exchange): Promise<string> => {
+      if (response.type === PROGRESS_TYPE)
+        return readAfterProgress(response.chunks, (bytes) => onProgress('replicating', bytes));
+      const chunks = isExtensible ? counted(response.chunks, advance) : response.chunks;
+      return readText({ ...response, chunks }, LIMITS.controlResponseBytes);
     };
-    for (let wasLost = false; ; wasLost = true) {
-      try {
-        return await attempt();
-      } catch (thrown) {
-        const error = explain(thrown);
-        // A host that was never reached fails at once.
-        const isOutage = isNetworkFailure(error) && (wasLost || error.details.sent !== false);
-        const hasOtherHosts = this.#attempt !== undefined && this.login !== undefined;
-        if (
-          this.#endpoint === undefined ||
-          hasOtherHosts ||
-          !isRepeatable(method, path) ||
-          !isOutage
-        )
-          throw error;
-        if (!wasLost) this.#reportOutage(error);
-        await sleep(RESEND_MS, undefined, { signal }).catch((aborted: unknown) => {
-          throw explain(aborted);
-        });
-      }
-    }
+    // A login goes to its other hosts instead.
+    const mayResend = this.#endpoint !== undefined && !(this.#options.failover && this.login);
+    return this.#onAnyHost(method, path, call, (attempt) =>
+      this.#exchange(attempt, { method, path, headers, mayResend }, read),
+    );
   }
 
   /**
@@ -417,78 +320,59 @@ export class ControlClient implements HostClient {
     call: ClientCall = {},
     headers: Readonly<Record<string, string>> = {},
   ): Promise<IncomingMessage> {
-    return this.#onAnyHost(method, path, call, async (client, one) => {
-      const late = new AbortController();
-      const timer = setTimeout(() => late.abort(), this.#limitMs(one));
-      try {
-        const signal = AbortSignal.any([late.signal, ...client.#signals()]);
-        const response = await client.#open(method, path, one, headers, signal);
-        const status = response.statusCode ?? 0;
-        if (isErrorStatus(status)) throw decodeError(status, await readText(response));
-        return response;
-      } catch (thrown) {
-        throw client.#explain(thrown, late.signal, `${method} ${path}`, this.#limitMs(one));
-      } finally {
-        clearTimeout(timer);
-      }
-    });
+    return this.#onAnyHost(method, path, call, (attempt) =>
+      this.#exchange(attempt, { method, path, headers }, async (response) => {
+        await checkStatus(response);
+        return response.message;
+      }),
+    );
   }
 
   /**
    * Calls a route and streams its response, with backpressure. The timeout applies to each chunk.
    * A chunk is valid only until the next one is requested.
    * @throws the same errors as `call`; DAEMON_UNREACHABLE if the response is truncated;
-   * UNSUPPORTED_MEDIA if an older daemon can only respond with JSON.
+   * UNSUPPORTED_MEDIA if it is not binary.
    */
   async *octets(method: Method, path: string, call: ClientCall = {}): AsyncGenerator<Uint8Array> {
     const { failover } = this.#options;
-    if (failover === undefined) return yield* this.#octets(method, path, call);
+    if (failover === undefined)
+      return yield* this.#download({ host: this.#host, call }, method, path);
     const { resumed } = await import('./resume-download.ts');
     const start = () =>
-      this.#onAnyHost(method, path, call, async (client, one) => {
-        const rest = client.#octets(method, path, one);
+      this.#onAnyHost(method, path, call, async (attempt) => {
+        const rest = this.#download(attempt, method, path);
         return { first: await rest.next(), rest };
       });
-    yield* resumed(start, method === 'GET' ? failover.endpoints.length - 1 : 0);
+    yield* resumed(start, method === 'GET' ? failover.hosts.length - 1 : 0);
   }
 
-  async *#octets(method: Method, path: string, call: ClientCall): AsyncGenerator<Uint8Array> {
+  async *#download(attempt: Attempt, method: Method, path: string): AsyncGenerator<Uint8Array> {
     const { receiveBody } = await import('./receive-body.ts');
-    const { downloadTimeout } = await import('../../client/download-timeout.ts');
-    const limitMs = this.#limitMs(call);
-    const silence = new AbortController();
-    const { isIdleTimeout = false } = this.#options;
-    const wait = downloadTimeout(hostClock, limitMs, isIdleTimeout, (error) =>
-      silence.abort(error),
+    const { timedChunks } = await import('../../client/download.ts');
+    const request = { method, path, headers: { accept: OCTETS } };
+    const { message, type, close, explain } = await this.#exchange(
+      attempt,
+      request,
+      async (response, exchange) => {
+        await checkStatus(response);
+        return { ...response, ...exchange };
+      },
     );
-    const signal = AbortSignal.any([silence.signal, ...this.#signals()]);
-    let cancel = wait(0);
+    if (type !== OCTETS) {
+      message.destroy();
+      throw new BzzzError('UNSUPPORTED_MEDIA', `the response to ${method} ${path} is not binary`, {
+        hint: 'check the endpoint, and any proxy in front of the daemon',
+      });
+    }
+    attempt.call.onHeaders?.(message.headers);
+    const { isIdleTimeout = false } = this.#options;
+    const limit = [hostClock, this.#limitMs(attempt.call), isIdleTimeout] as const;
     try {
-      const response = await this.#open(method, path, call, { accept: OCTETS }, signal);
-      const status = response.statusCode ?? 0;
-      if (isErrorStatus(status)) throw decodeError(status, await readText(response));
-      if (response.headers['content-type'] !== OCTETS) {
-        response.destroy();
-        throw new BzzzError(
-          'UNSUPPORTED_MEDIA',
-          'the daemon does not support streaming this response',
-          {
-            why: 'the running daemon is an older version',
-            hint: 'restart the daemon',
-          },
-        );
-      }
-      call.onHeaders?.(response.headers);
-      for await (const part of receiveBody(response)) {
-        cancel();
-        yield part;
-        cancel = wait(part.length);
-      }
-      if (!response.complete) throw new Error('the response was truncated');
+      yield* timedChunks(receiveBody(message), close, limit);
+      if (!message.complete) throw new Error('the response was truncated');
     } catch (thrown) {
-      throw this.#explain(thrown, silence.signal, `${method} ${path}`, limitMs);
-    } finally {
-      cancel();
+      throw explain(thrown);
     }
   }
 
@@ -564,58 +448,33 @@ export class ControlClient implements HostClient {
     // Import lazily, so that commands without a stream do not load the parser.
     const { EventStream } = await import('../../client/streams.ts');
     const { signal, clock = hostClock } = this.#options;
-    const timeoutMs = Math.max(STREAM_OPEN_MS, this.#limitMs({}));
-    const hostOf = (client: ControlClient): Host => ({
-      id: client.#endpoint?.id ?? '',
-      name: client.name,
-      send: (one) => client.#send(one),
-      close() {},
-    });
-    const openOn = async <T>(client: ControlClient, call: Call<T>): Promise<T> => {
-      const { method, headers, read } = call;
-      const host = hostOf(client);
-      const closed = new AbortController();
-      const close = (): void => closed.abort();
-      const cancel = clock.after(timeoutMs, close);
-      try {
-        const request = { method, path, headers: headers?.(host) ?? {}, isRepeatable: true };
-        return await read(await host.send({ ...request, signal: closed.signal }), host, close);
-      } catch (thrown) {
-        throw client.#explain(thrown, closed.signal, `GET ${path}`, timeoutMs);
-      } finally {
-        cancel();
-      }
-    };
-    const open = <T>(call: Call<T>): Promise<T> =>
-      this.#onAnyHost('GET', path, { timeoutMs }, (client) => openOn(client, call));
-    const clients = this.allHosts();
+    const call = { timeoutMs: Math.max(STREAM_OPEN_MS, this.#limitMs({})) };
+    const hosts = this.#hosts;
+    const openOn = <T>(attempt: Attempt, { headers, read }: Call<T>): Promise<T> =>
+      this.#exchange(
+        attempt,
+        { method: 'GET', path, headers: headers?.(attempt.host) ?? {} },
+        (response, { close }) => read(response, attempt.host, () => close()),
+      );
+    const open = <T>(opening: Call<T>): Promise<T> =>
+      this.#onAnyHost('GET', path, call, (attempt) => openOn(attempt, opening));
     let connections = 0;
-    yield* new EventStream(
+    const stream = new EventStream(
       // `run` does the retrying, so any error that reaches the stream is final.
       { path, after, isEndless, isPortable, signal, reconnectMs: 0 },
       {
-        run: (call) => (connections++ === 0 ? open(call) : this.#reconnect(() => open(call))),
-        runOn: (index, call) => openOn(clients[index] ?? this, call),
-        hosts: clients.map(hostOf),
+        run: (one) => (connections++ === 0 ? open(one) : this.#reconnect(() => open(one))),
+        runOn: (index, one) => openOn({ host: hosts[index] ?? this.#host, call }, one),
+        hosts,
         closed: new AbortController().signal,
       },
       clock,
-    ).events();
-  }
-
-  async #send({ method, path, headers = {}, signal }: HostRequest): Promise<HostResponse> {
-    const either = AbortSignal.any([signal, ...this.#signals()]);
-    const response = await this.#open(method, path, {}, headers, either);
-    const explain = (thrown: unknown): BzzzError => this.#explain(thrown, undefined, path, 0);
-    async function* chunks(): AsyncGenerator<Uint8Array> {
-      try {
-        yield* response;
-      } catch (thrown) {
-        throw explain(thrown);
-      }
+    );
+    try {
+      yield* stream.events();
+    } catch (thrown) {
+      throw signal?.aborted ? interrupted() : withLostConnection(thrown, this.name);
     }
-    const type = response.headers['content-type'] ?? '';
-    return { status: response.statusCode ?? 0, type, chunks: chunks() };
   }
 
   #reconnect<T>(attempt: () => Promise<T>): Promise<T> {
@@ -633,229 +492,126 @@ export class ControlClient implements HostClient {
     return Math.min(LIMITS.timerMs, call.timeoutMs ?? this.#options.timeoutMs);
   }
 
-  #signals(): AbortSignal[] {
-    return this.#options.signal === undefined ? [] : [this.#options.signal];
-  }
-
-  /** Sends a request, retrying the connection for up to `connectRetryMs`. */
-  async #open(
+  /** Runs `work` for one host, and again for each failover. */
+  #onAnyHost<T>(
     method: Method,
     path: string,
     call: ClientCall,
-    ownHeaders: Readonly<Record<string, string>>,
-    signal: AbortSignal,
-  ): Promise<IncomingMessage> {
-    const headers = { ...this.#options.headers, ...call.headers, ...ownHeaders };
-    const query = this.#queryOf(`${method} ${path}`, call);
-    const outgoing = encodeRequest(method, path, { ...call, query }, headers, signal);
-    const { socketPath, endpoint, dataDir, connectRetryMs = 0 } = this.#options;
-    if (endpoint !== undefined) {
+    work: (attempt: Attempt) => Promise<T>,
+  ): Promise<T> {
+    const { failover, signal } = this.#options;
+    if (failover === undefined) return work({ host: this.#host, call });
+    return failover.run({ method, path, call, limitMs: this.#limitMs(call), signal }, work);
+  }
+
+  /** Sends a request to one host. The timeout runs until `read` returns. */
+  async #exchange<T>(
+    attempt: Attempt,
+    request: Pick<HostRequest, 'method' | 'path' | 'headers'> & { readonly mayResend?: boolean },
+    read: (response: HttpResponse, exchange: Exchange) => Promise<T>,
+  ): Promise<T> {
+    const { host, call } = attempt;
+    const { method, path, mayResend } = request;
+    const { clock = hostClock, isIdleTimeout } = this.#options;
+    const limitMs = this.#limitMs(call);
+    const deadline = progressDeadline(clock, { idleMs: limitMs });
+    const closed = new AbortController();
+    const timeout = anyOf(deadline.signal, closed.signal);
+    const signal = anyOf(timeout, attempt.signal, this.#options.signal);
+    const explain = (thrown: unknown): BzzzError => {
+      if (attempt.signal?.aborted || this.#options.signal?.aborted) return interrupted();
+      // A transfer that was too slow has a better explanation.
+      if (timeout.reason?.details?.bytesPerSecond > 0) return timeout.reason;
+      const isOwn = thrown instanceof BzzzError && !isBrokenConnection(thrown);
+      if (timeout.aborted && (!isOwn || thrown === timeout.reason))
+        return timeoutError(`${method} ${path}`, limitMs);
+      return withLostConnection(this.login ? withoutInterruption(thrown) : thrown, host.name);
+    };
+    const onProgress: OnProgress = (phase, bytes) => {
+      // The daemon enforces the minimum rate of uploads and replication.
+      if (isIdleTimeout || call.onProgress) deadline.advance(Number.POSITIVE_INFINITY);
+      call.onProgress?.(phase, bytes);
+    };
+    const close = (reason?: BzzzError): void => closed.abort(reason);
+    const isRepeatable =
+      method === 'GET' || ['always', 'joined'].includes(retryOf(routeOf(method, path)));
+    try {
+      for (let wasLost = false; ; wasLost = true) {
+        try {
+          // Connection attempts are not progress.
+          const onSent = (bytes: number) => void (bytes > 0 && onProgress('uploading', bytes));
+          const response = await this.#send(attempt, { ...request, signal, isRepeatable, onSent });
+          return await read(response, { advance: deadline.advance, onProgress, close, explain });
+        } catch (thrown) {
+          const error = explain(thrown);
+          // A host that was never reached fails at once.
+          const isOutage = isNetworkFailure(error) && (wasLost || error.details.sent !== false);
+          if (!(mayResend && isRepeatable && isOutage)) throw error;
+          if (!wasLost) this.#reportOutage(error);
+          await sleep(RESEND_MS, undefined, { signal }).catch((aborted: unknown) => {
+            throw explain(aborted);
+          });
+        }
+      }
+    } finally {
+      deadline.end();
+    }
+  }
+
+  async #send({ host, call, id }: Attempt, request: HostRequest): Promise<HttpResponse> {
+    const { json, octets } = call;
+    const route = `${request.method} ${request.path}`;
+    if (host.endpoint !== undefined) {
       const { checkRecipient, checkRemoteBody } = await import('../../client/secrets.ts');
       // A forgotten BZZZ_TOKEN also redirects the commands that are meant for the local daemon.
-      if (endpoint.targets.some(({ kind }) => kind === 'tcp'))
-        checkRemoteBody(`${method} ${path}`, call.json);
-      checkRecipient(call.json, endpoint.bearers.size);
-      const response = await this.#openRemote(endpoint, outgoing, isRepeatable(method, path));
-      this.#options.onRemoteHeaders?.(this.name, response.headers);
-      return this.#measureClock(response);
+      if (host.endpoint.targets.some(({ kind }) => kind === 'tcp')) checkRemoteBody(route, json);
+      checkRecipient(json, host.endpoint.bearers.size);
     }
-    const end = performance.now() + connectRetryMs;
-    let failure: unknown;
-    for (;;) {
-      if (typeof socketPath === 'function') this.#socket = await socketPath();
-      const { path: socket } = this.#socket;
-      if (Buffer.byteLength(socket) > maxSocketPathBytes()) {
-        throw new BzzzError('PATH_TOO_LONG', `the socket path ${socket} is too long`);
-      }
-      const connection = connectTo(socket);
-      let sent = false;
-      connection.socket.once('connect', () => {
-        sent = true;
-      });
-      try {
-        return this.#measureClock(await send(connection, outgoing));
-      } catch (thrown) {
-        if ((sent && signal.aborted) || thrown instanceof BzzzError) throw thrown;
-        // If the timeout expires between attempts, report the error of the last attempt.
-        if (sent || !signal.aborted || failure === undefined) failure = thrown;
-        const isBacklogFull = systemCode(thrown) === 'EAGAIN';
-        if ((isNotListening(thrown) || isBacklogFull) && performance.now() < end) {
-          if (!this.#hasWaited && !isBacklogFull) this.#options.onWait?.();
-          this.#hasWaited = true;
-          if (await sleep(RETRY_MS, true, { signal }).catch(() => false)) continue;
-        }
-        throw (await busyError({ socket, sent, dataDir, cause: failure })) ?? failure;
-      }
-    }
-  }
-
-  async #openRemote(endpoint: Endpoint, outgoing: Outgoing, mayRepeat: boolean) {
-    // Import lazily: TLS is slow to load, and most commands use the local socket.
-    const { dial } = await import('../../client/node/dial.ts');
-    const first = this.#attempt?.connection ?? (await dial(endpoint, outgoing));
-    let isUsed = false;
-    const transmit = async (one: Outgoing): Promise<IncomingMessage> => {
-      const isOpen = !isUsed && first.socket.readyState === 'open';
-      isUsed = true;
-      const connection = isOpen ? first : await dial(onlyPin(endpoint, first.pin), outgoing);
-      // Keepalive also ends a connection that would recover, which is harmless only with a retry.
-      if (!mayRepeat) connection.socket.setKeepAlive(false);
-      return send(connection, one);
-    };
-    try {
-      const attempt = { ...outgoing, call: this.#attempt?.call };
-      return await (endpoint.login?.send(endpoint, first.pin, attempt, transmit) ??
-        transmit(outgoing));
-    } finally {
-      if (!isUsed) first.socket.destroy();
-    }
-  }
-
-  #explain(
-    thrown: unknown,
-    timeout: AbortSignal | undefined,
-    what: string,
-    limitMs: number,
-  ): BzzzError {
-    if (this.#options.signal?.aborted === true) return interrupted();
-    if (timeout?.reason?.details?.bytesPerSecond > 0) return timeout?.reason;
-    if (thrown instanceof BzzzError && thrown !== timeout?.reason) return thrown;
-    if (timeout?.aborted === true && !isNotListening(thrown)) {
-      return new BzzzError(
-        'TIMEOUT',
-        `the daemon did not respond within ${durationText(limitMs)}`,
-        {
-          why: 'the daemon is busy, stalled or suspended, and may still complete the request',
-          hint: 'check `bzzz session ls` and `bzzz health`, or increase --timeout',
-          details: { request: what },
-        },
-      );
-    }
-    const { path: socket } = this.#socket;
-    const code = systemCode(thrown);
-    if (code === 'EACCES' || code === 'EPERM') return noAccess(this.#socket, thrown);
-    const why =
-      code === 'ENOENT'
-        ? 'the socket does not exist'
-        : code === 'ECONNREFUSED'
-          ? 'the socket is stale: no daemon is listening on it'
-          : thrown instanceof Error
-            ? thrown.message
-            : String(thrown);
-    if (!isConnectError(thrown)) {
-      return new BzzzError('DAEMON_UNREACHABLE', `lost the connection to the daemon at ${socket}`, {
-        why,
-        hint: 'run `bzzz status` to see whether the daemon is still running, and check its log',
-        details: { socket },
-        cause: thrown,
-      });
-    }
-    const isGroup = this.#socket.access === 'group';
-    const hint = isGroup ? GROUP_HINT : this.#options.startHint;
-    return new BzzzError('DAEMON_UNREACHABLE', `cannot connect to the daemon at ${socket}`, {
-      why,
-      ...(hint === undefined ? {} : { hint }),
-      details: {
-        socket,
-        sent: false,
-        ...(this.#options.isLoginMissing && !isGroup && { loginMissing: true }),
-      },
-      cause: thrown,
+    const body = octets ?? (json === undefined ? undefined : Buffer.from(JSON.stringify(json)));
+    const type = body && { 'content-type': octets === undefined ? 'application/json' : OCTETS };
+    const response = await host.send({
+      ...request,
+      path: request.path + queryText(this.#queryOf(route, call)),
+      headers: { ...type, ...this.#options.headers, ...call.headers, ...request.headers },
+      body,
+      ...(id && { call: id }),
     });
+    const { headers } = response.message;
+    if (host.endpoint !== undefined) this.#options.onRemoteHeaders?.(host.name, headers);
+    const hostMs = Date.parse(headers.date ?? '');
+    if (Number.isFinite(hostMs)) this.#shared.clockAheadMs = Date.now() - hostMs;
+    return response;
   }
 }
 
-/**
- * Whether no daemon is listening on the socket. Nothing was sent in that case, so a retry is safe.
- */
-const isNotListening = (thrown: unknown): boolean =>
-  ['ENOENT', 'ECONNREFUSED'].includes(systemCode(thrown));
+const anyOf = (...signals: readonly (AbortSignal | undefined)[]): AbortSignal =>
+  AbortSignal.any(signals.filter((one) => one !== undefined));
 
-const isRepeatable = (method: Method, path: string): boolean =>
-  method === 'GET' || ['always', 'joined'].includes(retryOf(routeOf(method, path)));
-
-const connectTo = (path: string): Connection => ({
-  socket: connect(path),
-  hostHeader: 'bzzz',
-  bearer: undefined,
-});
-
-interface Outgoing {
-  readonly method: Method;
-  /** Includes the query string. */
-  readonly path: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body: Uint8Array | Upload | undefined;
-  readonly onProgress: OnProgress | undefined;
-  readonly signal: AbortSignal;
+async function* counted(
+  chunks: AsyncIterable<Uint8Array>,
+  onBytes: (bytes: number) => void,
+): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    onBytes(chunk.length);
+    yield chunk;
+  }
 }
 
-function encodeRequest(
-  method: Method,
-  path: string,
-  { query = {}, json, octets, onProgress }: ClientCall,
-  given: Outgoing['headers'],
-  signal: AbortSignal,
-): Outgoing {
-  const body = octets ?? (json === undefined ? undefined : Buffer.from(JSON.stringify(json)));
-  const type = octets === undefined ? 'application/json' : OCTETS;
-  const headers = { ...(body && { 'content-type': type }), ...given };
-  return { method, path: path + queryText(query), headers, body, onProgress, signal };
-}
-
-function send(
-  { socket, hostHeader, bearer }: Connection,
-  { method, path, headers, body, onProgress, signal }: Outgoing,
-): Promise<IncomingMessage> {
-  const isStreamed = body !== undefined && 'read' in body;
-  const content = body && { 'content-length': isStreamed ? body.size : body.length };
-  return new Promise((done, fail) => {
-    // Use no HTTP agent: a kept-alive connection would keep the process running.
-    const outgoing = request({
-      createConnection: () => socket,
-      method,
-      path,
-      headers: {
-        host: hostHeader,
-        ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
-        ...content,
-        ...headers,
-      },
-      signal,
-    });
-    outgoing.once('response', done);
-    outgoing.on('error', fail);
-    if (body === undefined || (!isStreamed && body.length <= STEP_BYTES)) outgoing.end(body);
-    // Connection attempts are not progress.
-    else
-      void sendBody(
-        outgoing,
-        'read' in body ? body.read() : [body],
-        (bytes) => bytes > 0 && onProgress?.('uploading', bytes),
-      );
+const timeoutError = (request: string, limitMs: number): BzzzError =>
+  new BzzzError('TIMEOUT', `the daemon did not respond within ${durationText(limitMs)}`, {
+    why: 'the daemon is busy, stalled or suspended, and may still complete the request',
+    hint: 'check `bzzz session ls` and `bzzz health`, or increase --timeout',
+    details: { request },
   });
-}
 
-async function readText(
-  response: IncomingMessage,
-  onReceived?: (bytes: number) => void,
-): Promise<string> {
-  const chunks: Buffer[] = [];
-  let length = 0;
-  for await (const chunk of response) {
-    onReceived?.(chunk.length);
-    length += chunk.length;
-    if (length > LIMITS.controlResponseBytes) {
-      const maxBytes = LIMITS.controlResponseBytes;
-      throw new BzzzError(
-        'TOO_LARGE',
-        `the daemon's response exceeds the limit of ${maxBytes} bytes`,
-        {
-          hint: "request less data; see the command's --help for its options",
-        },
-      );
-    }
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString('utf8');
+/** Words an error of the connection for a terminal, and passes other errors through. */
+function withLostConnection(thrown: unknown, socket: string): BzzzError {
+  const cause = isBrokenConnection(thrown) ? thrown.cause : thrown;
+  if (cause instanceof BzzzError) return cause;
+  return new BzzzError('DAEMON_UNREACHABLE', `lost the connection to the daemon at ${socket}`, {
+    why: errorText(cause),
+    hint: 'run `bzzz status` to see whether the daemon is still running, and check its log',
+    details: { socket },
+    cause,
+  });
 }

@@ -1,22 +1,23 @@
 /**
- * Connects a command's requests to the client library's dispatcher, which does the failover. Unlike
- * the library, a command keeps no connection open, because that would keep its process running.
+ * The hosts of a command, and the policies with which the client library's dispatcher chooses among
+ * them. A command stays with one host while it works, and makes one round over the others.
  * @module
  */
 import { randomBytes } from 'node:crypto';
 import { type BzzzError, toBzzzError } from '../../base/errors.ts';
 import { type AnyHostPolicy, Dispatcher, MIN_ATTEMPT_MS } from '../../client/dispatcher.ts';
-import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
+import type { Host, HostRequest } from '../../client/host.ts';
 import { hostClock } from '../../client/host-clock.ts';
 import { fieldsOf } from '../../client/known-hosts.ts';
-import { type Connection, dial } from '../../client/node/dial.ts';
+import { dial } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { firstConnected } from '../../client/node/first-connected.ts';
 import { followHosts } from '../../client/node/follow-hosts.ts';
+import { HttpHost } from '../../client/node/http-host.ts';
 import { type Login, POLL_TIMEOUT_MS } from '../../client/node/login.ts';
-import { callHost } from '../../client/node/pinned-call.ts';
 import { queryText } from '../../client/responses.ts';
 import { ANY_HOST, isWrite, UNTIL_HOLDERS } from '../../client/retry-policy.ts';
+import type { LocalDaemon } from './local-daemon.ts';
 import type { ClientCall } from './routes.ts';
 
 interface Limits {
@@ -31,71 +32,28 @@ interface FailoverRequest extends Limits {
   readonly call: ClientCall;
 }
 
-interface Attempt {
-  readonly endpoint: Endpoint;
+/** A call on one host. */
+export interface Attempt {
+  readonly host: HttpHost | LocalDaemon;
   readonly call: ClientCall;
-  /** The connection that won the race. */
-  readonly connection: Connection | undefined;
   /** Aborts if the host stops responding. */
-  readonly signal: AbortSignal;
+  readonly signal?: AbortSignal;
+  /** The same object for all attempts of a call. */
+  readonly id?: object;
 }
 
 export interface Failover {
   /** In the order in which they are tried. */
-  readonly endpoints: readonly Endpoint[];
+  readonly hosts: readonly HttpHost[];
   run<T>(request: FailoverRequest, send: (attempt: Attempt) => Promise<T>): Promise<T>;
   /** Returns the hosts that can confirm a response, unless the user has chosen the hosts. */
-  witnesses?(limits: Limits): Promise<readonly Endpoint[] | undefined>;
+  witnesses?(limits: Limits): Promise<readonly HttpHost[] | undefined>;
 }
 
-class CommandHost implements Host {
-  readonly id: string;
-  readonly isConnected = false;
-  readonly pendingMs = 0;
-  isRemoved = false;
-  endpoint: Endpoint;
-  /** The connections that have won a race, and wait for their request. */
-  readonly #connections: Connection[] = [];
-
-  constructor(endpoint: Endpoint) {
-    this.id = endpoint.id;
-    this.endpoint = endpoint;
-  }
-
-  get name(): string {
-    return this.endpoint.name;
-  }
-
-  update(endpoint: Endpoint | undefined): void {
-    this.isRemoved = endpoint === undefined;
-    this.endpoint = endpoint ?? this.endpoint;
-  }
-
-  async connect(lost: AbortSignal): Promise<void> {
-    const connection = await dial(this.endpoint, { signal: lost });
-    connection.socket.unref();
-    this.#connections.push(connection);
-  }
-
-  takeConnection(): Connection | undefined {
-    const connection = this.#connections.pop();
-    connection?.socket.ref();
-    return connection;
-  }
-
-  /** The dispatcher sends only its liveness check, for which even a refusal is a response. */
-  async send({ method, path, signal }: HostRequest): Promise<HostResponse> {
-    await callHost(this.endpoint, `${method} ${path}`, { signal }).catch((error: BzzzError) => {
-      if (signal.aborted || error.code === 'DAEMON_UNREACHABLE') throw error;
-    });
-    return { status: 200, type: '', chunks: (async function* () {})() };
-  }
-
-  close(): void {}
-}
+const hostAt = (endpoint: Endpoint): HttpHost => new HttpHost(endpoint, { dial, isUnpooled: true });
 
 function dispatcherOf(
-  hosts: readonly CommandHost[],
+  hosts: readonly HttpHost[],
   anyHost: AnyHostPolicy,
   more: Pick<ConstructorParameters<typeof Dispatcher>[1], 'race' | 'onMove'> = {},
 ): Dispatcher {
@@ -104,8 +62,7 @@ function dispatcherOf(
   return new Dispatcher({ retryAttempts: 0, isSticky: true }, { ...deps, hosts, anyHost, ...more });
 }
 
-const endpointsOf = ({ ordered }: Dispatcher): readonly Endpoint[] =>
-  ordered.map((host) => (host as CommandHost).endpoint);
+const hostsOf = ({ ordered }: Dispatcher): readonly HttpHost[] => ordered as readonly HttpHost[];
 
 /** Learns of changed hosts, in at most half of the time of the request that follows. */
 export function updateHosts(
@@ -123,17 +80,16 @@ export async function refreshHosts(login: Login | undefined, signal: AbortSignal
 
 /** @param selected the hosts that the user has named, if any. */
 export function loginFailover(login: Login, selected: readonly string[]): Failover {
-  const create = (endpoint: Endpoint): CommandHost => new CommandHost(endpoint);
-  const hosts = login.endpoints(selected).map(create);
+  const hosts = login.endpoints(selected).map(hostAt);
   const isChosen = selected.length > 0;
-  followHosts(login, hosts, isChosen ? undefined : create);
+  followHosts(login, hosts, isChosen ? undefined : hostAt);
   const policy = selected.length === 1 ? { ...ANY_HOST, check: () => undefined } : ANY_HOST;
   let saving: Promise<void> | undefined;
   const dispatcher = dispatcherOf(hosts, policy, {
     // Each connection has its own timeout, whose error says more.
     race: (race) => firstConnected(hosts, { ...race, limitMs: Number.POSITIVE_INFINITY }),
     onMove: (host) => {
-      if (!isChosen) saving = login.prefer((host as CommandHost).endpoint.peerId);
+      if (!isChosen) saving = login.prefer(host.peerId);
     },
   });
   // A renewal may ask for a passphrase, which must not count toward a timeout.
@@ -142,8 +98,8 @@ export function loginFailover(login: Login, selected: readonly string[]): Failov
     if (!isChosen) await updateHosts(login, limits);
   };
   return {
-    get endpoints() {
-      return endpointsOf(dispatcher);
+    get hosts() {
+      return hostsOf(dispatcher);
     },
     async run(request, send) {
       const { method, limitMs, signal } = request;
@@ -156,21 +112,11 @@ export function loginFailover(login: Login, selected: readonly string[]): Failov
       // The timeout of a transfer restarts with its progress, and so with each host.
       const isTransfer = call.onProgress !== undefined;
       let since: number | undefined;
-      const attempt = (one: Host, aborted: AbortSignal) => {
-        const host = one as CommandHost;
+      const attempt = (host: Host, aborted: AbortSignal) => {
         const spentMs = since === undefined || isTransfer ? 0 : performance.now() - since;
         since ??= performance.now();
-        const connection = host.takeConnection();
         const shortened = withLessTime({ ...call, timeoutMs: limitMs }, Math.ceil(spentMs));
-        return send({
-          endpoint: host.endpoint,
-          call: shortened,
-          connection,
-          signal: aborted,
-        }).catch((thrown: unknown) => {
-          connection?.socket.destroy();
-          throw thrown;
-        });
+        return send({ host: host as HttpHost, call: shortened, signal: aborted, id: request });
       };
       const timeoutMs = isTransfer ? Number.POSITIVE_INFINITY : limitMs;
       const isLong = kind !== 'other';
@@ -184,7 +130,7 @@ export function loginFailover(login: Login, selected: readonly string[]): Failov
       if (isChosen) return undefined;
       await prepare(limits);
       const ids = login.witnessIds();
-      return ids && endpointsOf(dispatcher).filter(({ peerId = '' }) => ids.includes(peerId));
+      return ids && hostsOf(dispatcher).filter(({ peerId = '' }) => ids.includes(peerId));
     },
   };
 }
@@ -197,24 +143,19 @@ export function tokenFailover(
   endpoints: readonly Endpoint[],
   onSkip: (error: BzzzError) => unknown,
 ): Failover {
-  const hosts = endpoints.map((endpoint) => new CommandHost(endpoint));
+  const hosts = endpoints.map(hostAt);
   const dispatcher = dispatcherOf(hosts, UNTIL_HOLDERS);
   return {
-    get endpoints() {
-      return endpointsOf(dispatcher);
+    get hosts() {
+      return hostsOf(dispatcher);
     },
     async run({ method, path, call, signal }, send) {
-      let failed: { readonly host: CommandHost; readonly error: BzzzError } | undefined;
+      let failed: { readonly host: HttpHost; readonly error: BzzzError } | undefined;
       const attempt = async (one: Host, aborted: AbortSignal) => {
-        const host = one as CommandHost;
+        const host = one as HttpHost;
         failed?.host.update(undefined);
         if (failed) await onSkip(failed.error);
-        return send({
-          endpoint: host.endpoint,
-          call,
-          connection: undefined,
-          signal: aborted,
-        }).catch((thrown: unknown) => {
+        return send({ host, call, signal: aborted }).catch((thrown: unknown) => {
           failed = { host, error: toBzzzError(thrown) };
           throw thrown;
         });

@@ -6,6 +6,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { z } from 'zod';
 import type { Operations } from '../../api/routes.ts';
+import type { Upload } from '../../client/node/http-host.ts';
 import type { QueryValues } from '../../client/responses.ts';
 
 /** Method and path, such as `POST /v1/keys/:name/stop`. */
@@ -16,12 +17,7 @@ export type RouteResult<Name extends RouteName> = Awaited<ReturnType<Operations[
 /** The route's JSON body. */
 type RouteBody<Name extends RouteName> = Unvalidated<InputOf<Operations[Name]['body']>>;
 
-/** A request body that is streamed. */
-export interface Upload {
-  readonly size: number;
-  /** Each call starts from the beginning. A part may be overwritten by the next. */
-  read(): AsyncIterable<Uint8Array>;
-}
+export type { Upload };
 
 export type OnProgress = (phase: 'uploading' | 'replicating', bytes: number) => void;
 

@@ -12,6 +12,7 @@ import { ANY_HOST } from '../retry-policy.ts';
 import { memoryWrites, type WriteStore } from '../write-store.ts';
 import { ClusterClient } from './cluster-client.ts';
 import type { ConnectOptions } from './connect-options.ts';
+import { dial } from './dial.ts';
 import { type Endpoint, readEndpoints } from './endpoints.ts';
 import { firstConnected } from './first-connected.ts';
 import { followHosts } from './follow-hosts.ts';
@@ -49,7 +50,7 @@ export function connectCluster(options: ConnectOptions, { isSticky = false } = {
     options.login instanceof Login
       ? options.login
       : loginFromTokens(tokens, process.env, { onWarning: onTokenWarning });
-  const create = (endpoint: Endpoint): HttpHost => new HttpHost(endpoint, observe);
+  const create = (endpoint: Endpoint): HttpHost => new HttpHost(endpoint, { dial, observe });
   const hosts = (
     login?.endpoints(endpoints) ?? readEndpoints(endpoints, tokens, localSockets())
   ).map(create);

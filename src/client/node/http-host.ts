@@ -1,5 +1,6 @@
 /**
- * The Node transport: HTTP/1.1 to one daemon, with keep-alive connection pools.
+ * The Node transport of the library and the command line: HTTP/1.1 to one daemon, with or without
+ * keep-alive connection pools.
  * @module
  */
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
@@ -9,10 +10,37 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostRequest, HostResponse } from '../host.ts';
 import { busyError } from './busy-daemon.ts';
-import { type Connection, dial } from './dial.ts';
+import type { Connection, DialOptions } from './dial.ts';
 import type { Endpoint } from './endpoints.ts';
 import { STEP_BYTES, sendBody } from './send-body.ts';
 import type { HeaderObserver } from './token-warnings.ts';
+
+/** A request body that is streamed. */
+export interface Upload {
+  readonly size: number;
+  /** Each call starts from the beginning. A part may be overwritten by the next. */
+  read(): AsyncIterable<Uint8Array>;
+}
+
+export interface HttpRequest extends Omit<HostRequest, 'body'> {
+  readonly body?: HostRequest['body'] | Upload | undefined;
+}
+
+export interface HttpResponse extends HostResponse {
+  /** The source of `chunks`. Read only one of them. */
+  readonly message: IncomingMessage;
+}
+
+export interface HttpHostOptions {
+  /** Injected, because dial.ts loads TLS, which would slow down a command on a local socket. */
+  readonly dial: (endpoint: Endpoint, options: DialOptions) => Promise<Connection>;
+  readonly observe?: HeaderObserver | undefined;
+  /**
+   * Gives each request its own connection, and abandons a connection attempt together with its
+   * request. Nothing then delays the exit of a short-lived process.
+   */
+  readonly isUnpooled?: boolean;
+}
 
 /** The dispatcher limits the connections that are in use. */
 const MAX_IDLE = 64;
@@ -80,8 +108,8 @@ class Pool {
     this.#spareTimer = setTimeout(() => socket.destroy(), IDLE_MS).unref();
   }
 
-  agentFor({ isRepeatable }: HostRequest): Agent {
-    return isRepeatable ? this.#keepAlive : this.#single;
+  agentFor(mayReuse: boolean): Agent {
+    return mayReuse ? this.#keepAlive : this.#single;
   }
 
   close(): void {
@@ -96,20 +124,22 @@ export class HttpHost implements Host {
   readonly tokens: readonly string[];
   isRemoved = false;
   #endpoint: Endpoint;
-  readonly #observe: HeaderObserver | undefined;
+  readonly #options: HttpHostOptions;
   /** By pin. */
   readonly #pools = new Map<string | undefined, Pool>();
   /** The pool of the host that most recently answered at this endpoint. */
   #current: Pool | undefined;
   #opening: Promise<Pool> | undefined;
+  /** Without pools: the connections that have won a race, and wait for their request. */
+  readonly #raced: Pool[] = [];
   /**
    * When the first connection attempt since the last success started, or -Infinity after a failure.
    */
   #pendingSince: number | undefined;
   readonly #closed = new AbortController();
 
-  constructor(endpoint: Endpoint, observe?: HeaderObserver) {
-    this.#observe = observe;
+  constructor(endpoint: Endpoint, options: HttpHostOptions) {
+    this.#options = options;
     this.id = endpoint.id;
     this.name = endpoint.name;
     this.peerId = endpoint.peerId;
@@ -119,36 +149,44 @@ export class HttpHost implements Host {
     this.#endpoint = endpoint;
   }
 
+  get endpoint(): Endpoint {
+    return this.#endpoint;
+  }
+
   get isConnected(): boolean {
     return this.#current !== undefined;
   }
 
   /** How long a connection attempt has been pending. Infinite after a failure. */
   get pendingMs(): number {
-    return this.#pendingSince === undefined ? 0 : performance.now() - this.#pendingSince;
+    const since = this.#options.isUnpooled ? undefined : this.#pendingSince;
+    return since === undefined ? 0 : performance.now() - since;
   }
 
   /**
-   * Resolves when the host is known to accept connections. It continues after losing a race, so that
-   * later calls know whether the host is reachable.
+   * Resolves when the host is known to accept connections. With pools it continues after losing a
+   * race, so that later calls know whether the host is reachable.
    * @throws DAEMON_UNREACHABLE.
    */
-  async connect(): Promise<void> {
-    if (this.#current === undefined) await this.#identify();
+  async connect(lost?: AbortSignal): Promise<void> {
+    if (this.#options.isUnpooled) this.#raced.push(this.#poolOf(await this.#dial(lost)));
+    else if (this.#current === undefined) await this.#identify();
   }
 
-  async send(outgoingRequest: HostRequest): Promise<HostResponse> {
-    const pool = this.#current ?? (await this.#identify());
-    const transmit = (one: HostRequest) => this.#exchange(one, pool);
+  async send(outgoingRequest: HttpRequest): Promise<HttpResponse> {
+    const pool = this.#options.isUnpooled
+      ? (this.#raced.pop() ?? this.#poolOf(await this.#dial(outgoingRequest.signal)))
+      : (this.#current ?? (await this.#identify()));
+    const transmit = (one: HttpRequest) => this.#exchange(one, pool);
     const { login, bearers } = this.#endpoint;
     // The host was repinned while the connection was being opened.
     if (login !== undefined && !bearers.has(pool.pin ?? '')) throw this.#identityChanged();
     const response = await (login?.send(this.#endpoint, pool.pin, outgoingRequest, transmit) ??
       transmit(outgoingRequest));
-    this.#observe?.(this.name, response.headers);
+    this.#options.observe?.(this.name, response.headers);
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
     const { statusCode: status = 0, headers } = response;
-    return { status, type, headers, chunks: this.#read(response) };
+    return { status, type, headers, message: response, chunks: this.#read(response) };
   }
 
   /** Applies a new address or pin to later requests. Undefined means that the host was removed. */
@@ -168,10 +206,8 @@ export class HttpHost implements Host {
     this.#pendingSince ??= performance.now();
     this.#opening ??= this.#dial()
       .then((connection) => {
-        const { pin, socket } = connection;
-        const pool = this.#pools.get(pin) ?? new Pool(connection, () => this.#open(pin));
-        pool.add(socket);
-        this.#pools.set(pin, pool);
+        const pool = this.#poolOf(connection, this.#pools.get(connection.pin));
+        this.#pools.set(pool.pin, pool);
         this.#current = pool;
         this.#pendingSince = undefined;
         return pool;
@@ -182,9 +218,17 @@ export class HttpHost implements Host {
     return this.#opening;
   }
 
-  async #dial(): Promise<Connection> {
+  #poolOf(
+    connection: Connection,
+    pool = new Pool(connection, () => this.#open(connection.pin)),
+  ): Pool {
+    pool.add(connection.socket);
+    return pool;
+  }
+
+  async #dial(signal = this.#closed.signal): Promise<Connection> {
     try {
-      return await dial(this.#endpoint, { signal: this.#closed.signal });
+      return await this.#options.dial(this.#endpoint, { signal });
     } catch (thrown) {
       this.#noteFailure();
       throw await this.#explain(thrown);
@@ -212,14 +256,15 @@ export class HttpHost implements Host {
     });
   }
 
-  #exchange(outgoingRequest: HostRequest, pool: Pool, isRetry = false): Promise<IncomingMessage> {
-    const { method, path, headers, body, signal, onSent } = outgoingRequest;
+  #exchange(outgoingRequest: HttpRequest, pool: Pool, isRetry = false): Promise<IncomingMessage> {
+    const { method, path, headers, body, signal, onSent, isRepeatable } = outgoingRequest;
+    const { isUnpooled = false } = this.#options;
     return new Promise((done, fail) => {
       const outgoing: ClientRequest = request({
         method,
         path,
         signal,
-        agent: pool.agentFor(outgoingRequest),
+        agent: pool.agentFor(isRepeatable && !isUnpooled),
         headers: {
           ...pool.headers,
           ...headers,
@@ -228,6 +273,8 @@ export class HttpHost implements Host {
             : { 'content-length': 'size' in body ? body.size : body.length }),
         },
       });
+      // TCP keepalive also ends a connection that would recover, which is harmless only with a retry.
+      if (isUnpooled && !isRepeatable) outgoing.setSocketKeepAlive(false);
       outgoing.once('response', done);
       outgoing.on('error', (error) => {
         if (signal.reason instanceof BzzzError && signal.reason.code === 'TIMEOUT') {
@@ -273,11 +320,22 @@ export class HttpHost implements Host {
   }
 }
 
-async function* partsOf(blob: Blob): AsyncGenerator<Uint8Array> {
+async function* partsOf(blob: Blob | Upload): AsyncGenerator<Uint8Array> {
+  if ('read' in blob) return yield* blob.read();
   for (let at = 0; at < blob.size; at += PART_BYTES) {
     yield new Uint8Array(await blob.slice(at, at + PART_BYTES).arrayBuffer());
   }
 }
+
+/** Whether the transport threw this because a connection broke. Its `cause` is the system's error. */
+export const isBrokenConnection = (
+  thrown: unknown,
+): thrown is BzzzError & { readonly cause: object } =>
+  thrown instanceof BzzzError &&
+  thrown.code === 'DAEMON_UNREACHABLE' &&
+  thrown.details.sent === true &&
+  thrown.details.endpoint !== undefined &&
+  thrown.cause !== undefined;
 
 /** The error for a connection that broke after the daemon may have received the request. */
 const brokenConnectionError = (name: string, cause: unknown): BzzzError =>

@@ -3,14 +3,15 @@
  * Logins use it, and so do the routes that need no login.
  * @module
  */
-import { type IncomingMessage, request } from 'node:http';
 import type { HostAddress } from '../../access/types.ts';
 import { durationText } from '../../base/duration-text.ts';
-import { BzzzError, errorText } from '../../base/errors.ts';
-import { decodeError, isErrorStatus, parseBody, readBytes } from '../responses.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { HostRequest } from '../host.ts';
+import { parseBody, readText } from '../responses.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import { dial } from './dial.ts';
 import { type Endpoint, endpointOfHost } from './endpoints.ts';
+import { HttpHost } from './http-host.ts';
 
 interface PinnedCall {
   readonly json?: unknown;
@@ -32,35 +33,27 @@ export async function callHost(
   route: string,
   { json, bearer, signal, timeoutMs = 10_000 }: PinnedCall = {},
 ): Promise<unknown> {
-  const [method, path] = route.split(' ');
+  const [method, path] = route.split(' ') as [HostRequest['method'], string];
   const abort = new AbortController();
   const timer = setTimeout(() => abort.abort(silentHost(host.name, timeoutMs)), timeoutMs);
   const stopListening = onAbort(() => abort.abort(interrupted()), signal);
   try {
-    const endpoint = 'targets' in host ? host : endpointOfHost(host);
-    const { socket, hostHeader } = await dial(endpoint, { signal: abort.signal });
-    const headers = {
-      host: hostHeader,
-      ...(json !== undefined && { 'content-type': 'application/json' }),
-      ...(bearer !== undefined && { authorization: `Bearer ${bearer}` }),
-    };
-    const response = await new Promise<IncomingMessage>((done, fail) => {
-      request({ createConnection: () => socket, method, path, headers, signal: abort.signal }, done)
-        .on('error', fail)
-        .end(JSON.stringify(json));
+    const { login: _, ...endpoint } = 'targets' in host ? host : endpointOfHost(host);
+    const response = await new HttpHost(endpoint, { dial, isUnpooled: true }).send({
+      method,
+      path,
+      headers: {
+        ...(json !== undefined && { 'content-type': 'application/json' }),
+        ...(bearer !== undefined && { authorization: `Bearer ${bearer}` }),
+      },
+      body: json === undefined ? undefined : Buffer.from(JSON.stringify(json)),
+      signal: abort.signal,
+      isRepeatable: true,
     });
-    const text = new TextDecoder().decode(await readBytes({ chunks: response }, RESPONSE_BYTES));
-    const { statusCode = 0 } = response;
-    if (isErrorStatus(statusCode)) throw decodeError(statusCode, text);
-    return parseBody(text);
-  } catch (cause) {
+    return parseBody(await readText(response, RESPONSE_BYTES));
+  } catch (thrown) {
     abort.signal.throwIfAborted();
-    if (cause instanceof BzzzError) throw withoutInterruption(cause);
-    throw new BzzzError('DAEMON_UNREACHABLE', `incomplete response from ${host.name}`, {
-      why: errorText(cause),
-      hint: 'try again',
-      cause,
-    });
+    throw withoutInterruption(thrown);
   } finally {
     clearTimeout(timer);
     stopListening();

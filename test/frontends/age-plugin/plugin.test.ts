@@ -27,8 +27,8 @@ function start(machine: string, commands: string, ...unwraps: readonly Unwrap[])
   const hosts = unwraps.map((_, i) => ({ id: `${i}`, name: '', targets: [], bearers: new Map() }));
   const request = { method: 'POST', path: '/v1/decrypt/age', call: {}, limitMs: 0 } as const;
   return startWith(machine, commands, (text, stanzas, report) =>
-    tokenFailover(hosts, report).run({ ...request, signal: undefined }, ({ endpoint }) =>
-      unwraps[Number(endpoint.id)]!(text, stanzas, report),
+    tokenFailover(hosts, report).run({ ...request, signal: undefined }, ({ host }) =>
+      unwraps[Number(host.id)]!(text, stanzas, report),
     ),
   );
 }
