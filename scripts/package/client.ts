@@ -87,11 +87,6 @@ function addManifest(stage: Stage): void {
     type,
     license,
     bin,
-    // For TypeScript's module resolution `node10`, which ignores `exports`.
-    main: exports['./client'].node.require,
-    typesVersions: {
-      '*': Object.fromEntries(subpaths.map(([name, { types }]) => [name, [types]])),
-    },
     exports: {
       '.': exports['./client'],
       ...Object.fromEntries(subpaths.map(([name, files]) => [`./${name}`, files])),

@@ -18,7 +18,6 @@ import {
   type HostChoice,
   type RunCall,
 } from './dispatcher.ts';
-import { toHex } from './hex.ts';
 import type { Host } from './host.ts';
 import { allKeys } from './key-pages.ts';
 import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests.ts';
@@ -237,7 +236,7 @@ export class Client implements Connector {
     const { message, ...options } = given;
     if (message === undefined)
       return this.call('GET /v1/results', { ...options, query: { address } });
-    const body = { address, message: toHex(bytesOf('message', message)) };
+    const body = { address, message: bytesOf('message', message).toHex() };
     return this.call('POST /v1/results/verify', { ...options, body });
   }
 

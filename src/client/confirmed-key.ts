@@ -15,7 +15,7 @@ export type Lookup = RouteInput<'GET /v1/keys/{name}'>;
 
 /**
  * Whether two hosts must agree on a field. The others describe the responding host, or may lag behind.
- * A new field must be absent unless it is used, because hosts of the previous release omit it.
+ * A new field must be absent unless it is used, so that hosts agree during a rolling upgrade.
  */
 const IS_CONFIRMED = {
   name: true,
@@ -72,7 +72,7 @@ type Confirmed = { readonly [Field in keyof Key]?: unknown };
 export const differenceOf = (a: Confirmed, b: Confirmed): string | undefined =>
   CONFIRMED.find((field) => canonicalJson(a[field]) !== canonicalJson(b[field]));
 
-/** An absent `owner` is left out, so that the states that release 0.5 has stored still match. */
+/** Logins store this in {@link stateOf}, so its form must not change. */
 export const configOf = (key: Confirmed): unknown =>
   CONFIRMED.filter((field) => field !== 'owner' || key.owner).map((field) => key[field]);
 

@@ -44,7 +44,7 @@ async function readRoster(host: HostClient): Promise<Roster> {
     typeof term === 'number' &&
     Array.isArray(pending) &&
     pending.map(fieldsOf).every(({ text, remedy }) => areTexts(text, remedy));
-  if (isValid) return roster;
+  if (isValid) return { ...roster, removed, pending } as Roster;
   throw new BzzzError('BAD_MESSAGE', `${host.name} sent an invalid roster`);
 }
 
@@ -58,7 +58,7 @@ function withAdmittedNames(roster: Roster): Roster {
     ...host,
     ...(formerName !== undefined && { name: formerName }),
   });
-  const { members, removed = [] } = roster;
+  const { members, removed } = roster;
   return { ...roster, members: members.map(admitted), removed: removed.map(admitted) };
 }
 
@@ -77,7 +77,7 @@ export async function confirmedRoster(client: HostClient): Promise<ReportedRoste
 export async function confirmedNames(client: HostClient): Promise<readonly Named[]> {
   const { roster, isConfirmed } = await confirmedRoster(client);
   if (!isConfirmed) return client.login?.selectableHosts ?? [];
-  const { members, removed = [] } = roster;
+  const { members, removed } = roster;
   return [...members, ...removed.map((host) => ({ ...host, isRemoved: true }))];
 }
 
@@ -89,7 +89,7 @@ export async function confirmedNames(client: HostClient): Promise<readonly Named
 export async function confirmedPeerId(client: HostClient, reference: string): Promise<string> {
   if (isPeerId(reference)) return reference;
   const { responses, isConfirmed } = await bestEffortRead(client, async (host) => {
-    const { members, removed = [] } = await readRoster(host);
+    const { members, removed } = await readRoster(host);
     return resolveCurrentOrFormer(members, removed, reference);
   });
   if (isConfirmed) return responses[0];

@@ -1,9 +1,7 @@
 /**
- * Hex encoding that also works in browsers, which have no `Buffer`.
+ * Hex decoding that also works in browsers, which have no `Buffer`.
  * @module
  */
-
-export const toHex = (bytes: ArrayBuffer | Uint8Array): string => new Uint8Array(bytes).toHex();
 
 /** Does not validate its input, which comes from a daemon. */
 export function fromHex(text: string): Uint8Array {

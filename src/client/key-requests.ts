@@ -4,7 +4,6 @@
  */
 import { BzzzError } from '../base/errors.ts';
 import { bytesOf } from './arguments.ts';
-import { toHex } from './hex.ts';
 import { GRACE_MS } from './signatures.ts';
 import type { EncryptionOptions, RouteInput, VerifyOptions } from './types.ts';
 
@@ -25,7 +24,7 @@ export function verifyInput(
   signature: Data,
   { hash, path, signal, timeoutMs }: VerifyOptions,
 ): RouteInput<'POST /v1/keys/{name}/verify'> {
-  const hex = typeof signature === 'string' ? signature : toHex(bytesOf('signature', signature));
+  const hex = typeof signature === 'string' ? signature : bytesOf('signature', signature).toHex();
   const body = {
     message: bytesOf('message', message).toBase64(),
     encoding: 'base64',

@@ -128,7 +128,7 @@ export function agreedHosts(
       agreed.length > 0
         ? agreed
         : old && [...new Set([...old.endpoints, ...further])].slice(0, ENDPOINTS_PER_HOST);
-    // A member keeps its role, and hosts on 0.4 do not report it.
+    // A member keeps its role.
     const [observer = old?.observer] = voteOn((host) => (host.observer === true ? [true] : []));
     const host = { peerId, name, pin, endpoints, ...(observer && { observer }) };
     // Several reports can add up to too many addresses.

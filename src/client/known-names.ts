@@ -53,9 +53,7 @@ export function knownKeyId(
   name: string,
 ): string | undefined {
   const keyId = login?.recall(`name ${name}`);
-  if (typeof keyId === 'string') return keyId.replace(OWNED, '');
-  // Release 0.5 stored only the key's state (confirmed-key.ts), which starts with its name and ID.
-  return /^\[\["[^"]*","([\da-f]{64})"/.exec(String(login?.recall(`key ${name}`)))?.[1];
+  return typeof keyId === 'string' ? keyId.replace(OWNED, '') : undefined;
 }
 
 /** Returns the pinned ID if the name is that of an owned key. */
@@ -85,8 +83,7 @@ export const wasConfirmed = (login: LoginState | undefined, name: string, key: K
 /** Whether the login has stored the public key that two hosts confirmed for this name or ID. */
 export function hasPublicKey(login: LoginState, name: string): boolean {
   const keyId = isKeyId(name) ? name : knownKeyId(login, name);
-  const facts = [login.recall(`id ${keyId}`), login.recall(`key ${name}`)];
-  return facts.some((fact) => String(fact).includes(`"${keyId}"`));
+  return login.recall(`id ${keyId}`) !== undefined;
 }
 
 /** Like {@link ownedKeyId}, if the key needs no origin check. */
@@ -110,11 +107,8 @@ export function recalledKey(login: LoginState, keyId: string): PinnedKey | undef
 function isContradicted(login: LoginState, name: string, key: KeyFacts): boolean {
   const fields = login.recall(`id ${key.keyId}`);
   if (typeof fields === 'string') return !fields.startsWith(fixedFieldsOf(key));
-  // Release 0.6 stored only the pin and the key's state (confirmed-key.ts).
-  if (ownedKeyId(login, name) === key.keyId && key.owner === undefined) return true;
-  const state = String(login.recall(`key ${name}`));
-  const start = JSON.stringify([[key.name, key.keyId, key.suite, key.publicKey]]).slice(0, -2);
-  return state.includes(`"${key.keyId}"`) && !state.startsWith(start);
+  // A list pins only names.
+  return ownedKeyId(login, name) === key.keyId && key.owner === undefined;
 }
 
 /**

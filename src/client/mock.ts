@@ -19,7 +19,7 @@ import type { Clock } from '../base/ports.ts';
 import { BoundedQueue } from '../base/queue.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf, base32 } from './agents.ts';
-import { fromHex, toHex } from './hex.ts';
+import { fromHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import type { SeenVersion } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
@@ -53,8 +53,8 @@ type Query = URLSearchParams;
 type Put = Routes['POST /v1/records/put' | 'DELETE /v1/records']['result'];
 
 const utf8 = new TextEncoder();
-const sha256 = (bytes: Uint8Array): Promise<ArrayBuffer> =>
-  crypto.subtle.digest('SHA-256', new Uint8Array(bytes));
+const sha256 = async (bytes: Uint8Array): Promise<Uint8Array> =>
+  new Uint8Array(await crypto.subtle.digest('SHA-256', new Uint8Array(bytes)));
 
 const resultAddress = (requestId: string): string =>
   `ucxl://mpc:sign@mock:${requestId.slice(0, 52)}/result`;
@@ -108,8 +108,14 @@ class WebKeys implements KeyBackend {
     this.#pairs.set(key, generated);
     const pair = (await generated) as KeyPair;
     const signature = await crypto.subtle.sign('Ed25519', pair.privateKey, new Uint8Array(message));
-    const publicKey = toHex(await crypto.subtle.exportKey('raw', pair.publicKey));
-    return { key, keyId: publicKey, signature: toHex(signature), suite: 'ed25519', publicKey };
+    const publicKey = new Uint8Array(await crypto.subtle.exportKey('raw', pair.publicKey)).toHex();
+    return {
+      key,
+      keyId: publicKey,
+      signature: new Uint8Array(signature).toHex(),
+      suite: 'ed25519',
+      publicKey,
+    };
   }
 }
 
@@ -197,7 +203,7 @@ export class MockHost implements Host {
       case 'GET /v1/records/get':
       case 'GET /v1/records/resolve': {
         const { bytes, ...found } = await this.#find(address);
-        return { ...found, ...(route.endsWith('get') ? { bytes: toHex(bytes) } : {}) };
+        return { ...found, ...(route.endsWith('get') ? { bytes: bytes.toHex() } : {}) };
       }
       case 'GET /v1/records/content':
         return (await this.#find(/\/\*=(\w+)/.exec(address)?.[1] ?? address)).bytes;
@@ -233,13 +239,15 @@ export class MockHost implements Host {
     const keys = await this.#keyBackend();
     const since = this.#clock.now();
     const { key, keyId, ...signed } = await keys.sign(name, message, options);
-    const messageHash = toHex(await sha256(message));
+    const messageHash = (await sha256(message)).toHex();
     // The message's hash is a predictable ID, unless another key or hash function has taken it.
     const first = this.#results.get(resultAddress(messageHash)) ?? signed;
     const requestId =
       first.publicKey === signed.publicKey && first.hash === signed.hash
         ? messageHash
-        : toHex(await sha256(utf8.encode(`${key} ${messageHash} ${signed.hash} ${signed.path}`)));
+        : (
+            await sha256(utf8.encode(`${key} ${messageHash} ${signed.hash} ${signed.path}`))
+          ).toHex();
     const address = resultAddress(requestId);
     const { digest: _, ...fields } = { ...signed, address, requestId, key, keyId, messageHash };
     this.#results.set(address, { ...fields, verified: true, record: '' });
@@ -267,7 +275,7 @@ export class MockHost implements Host {
     if (found === undefined) throw new BzzzError('NOT_FOUND', `no signature found at ${address}`);
     if (message === undefined) return found;
     const bytes = decodeMessage(message, encoding);
-    if (toHex(await sha256(bytes)) === found.messageHash) return found;
+    if ((await sha256(bytes)).toHex() === found.messageHash) return found;
     throw new BzzzError('BAD_REQUEST', 'the result is for a different message');
   }
 
@@ -467,7 +475,7 @@ export class MockHost implements Host {
 }
 
 async function pinOf(bytes: Uint8Array): Promise<string> {
-  return `b${base32(new Uint8Array([...CID_HEAD, ...new Uint8Array(await sha256(bytes))]))}`;
+  return `b${base32(new Uint8Array([...CID_HEAD, ...(await sha256(bytes))]))}`;
 }
 
 const streamResponse = (

@@ -23,18 +23,13 @@ import { badArgument } from './arguments.ts';
 import { isFileAddress } from './consistent-reads.ts';
 import type { AnyHostPolicy, Call, Dispatcher, RunCall } from './dispatcher.ts';
 import { download } from './download.ts';
-import { fromHex, toHex } from './hex.ts';
+import { fromHex } from './hex.ts';
 import type { Host, HostResponse } from './host.ts';
 import { Inbox } from './inbox.ts';
 import { INLINE_BYTES } from './lanes.ts';
+import { baseOfQueuedWrite } from './legacy.ts';
 import { Outbox } from './outbox.ts';
-import {
-  type Base,
-  classifyFailure,
-  isForeign,
-  OUTBOX_LIMITS,
-  type QueuedWrite,
-} from './outbox-policy.ts';
+import { type Base, isForeign, OUTBOX_LIMITS, type QueuedWrite } from './outbox-policy.ts';
 import { asPermanent } from './previous-release.ts';
 import {
   checkStatus,
@@ -47,7 +42,12 @@ import {
   readJson,
 } from './responses.ts';
 import { isOutcomeUnknown } from './retry-policy.ts';
-import { type SeenVersion, SeenVersions, VersionDeduplicator } from './seen-versions.ts';
+import {
+  goneVersion,
+  type SeenVersion,
+  SeenVersions,
+  VersionDeduplicator,
+} from './seen-versions.ts';
 import { interrupted, onAbort } from './signals.ts';
 import { EventStream } from './streams.ts';
 import type {
@@ -209,10 +209,9 @@ export class Records {
     content: Uint8Array | Blob,
     options: WriteOptions & UploadOptions,
   ): Promise<Written> {
-    // Validate here, because a queued write reaches a daemon only later, and earlier releases may
-    // not check the address.
+    // Validate here, because a queued write reaches a daemon only later.
     requireExactAddress(given);
-    const { optimistic = false, ifVersion, ack, request = toHex(this.#deps.random(16)) } = options;
+    const { optimistic = false, ifVersion, ack, request = this.#deps.random(16).toHex() } = options;
     const address = await this.#expandSelf(given, options);
     const write = {
       action,
@@ -614,19 +613,6 @@ export class Records {
     });
   }
 
-  /** Release 0.7 stored no base. Its writes may replace the version that existed when they were queued. */
-  async #baseAtTime({ address, time }: QueuedWrite, signal: AbortSignal): Promise<Base> {
-    const then = address.replace(/^\w+:\/\/[^/]+/, `$&/*@${time.replace(/[-:]/g, '')}`);
-    try {
-      const { version, pin } = await this.#versionAt(then, false, signal);
-      return { ifVersion: version ?? 0, ifPin: pin };
-    } catch (thrown) {
-      const error = toBzzzError(thrown);
-      if (classifyFailure(error) === 'retry') throw error;
-      return { ifVersion: goneVersion(error) ?? 0 };
-    }
-  }
-
   /** Sends a queued write, and returns its version. */
   async #deliver(
     write: QueuedWrite,
@@ -642,7 +628,10 @@ export class Records {
       const headers = (host: Host) => ({ ...call.headers?.(host), ...added });
       return this.#deps.dispatcher.run({ ...call, headers });
     };
-    const base = write.ifVersion === undefined ? await this.#baseAtTime(write, signal) : {};
+    const base =
+      write.ifVersion === undefined
+        ? await baseOfQueuedWrite(write, (then) => this.#versionAt(then, false, signal))
+        : {};
     const based = { ...write, ...base };
     const { version, pin } = await send(based).catch((thrown: unknown) => {
       // 0.7 accepts only the number as the condition of a deletion.
@@ -685,7 +674,7 @@ const contentPath = (
   { stale }: ReadOptions,
 ): string => readPath('content', pin ? pinnedAddress(address, pin) : address, stale);
 
-/** A daemon refuses such a `get` itself, but not a `resolve`, and not in 0.7. */
+/** A daemon refuses such a `get` itself, but not a `resolve`. */
 function requireNoConflict(address: string, found: Omit<Found, 'bytes'>): void {
   const { conflicts, version, pin } = found;
   if (!conflicts || canonicalAddress(address) === undefined) return;
@@ -714,10 +703,6 @@ const contentOf = (found: Omit<Content, 'bytes' | 'text'>, bytes: Uint8Array): C
   bytes,
   text: () => new TextDecoder().decode(bytes),
 });
-
-/** Returns the version in a GONE error, or null for any other error or if there is none. */
-const goneVersion = ({ code, details }: BzzzError): number | null =>
-  code === 'GONE' && typeof details.version === 'number' ? details.version : null;
 
 const laggingHostError = ({ name }: Host, address: string): BzzzError =>
   new BzzzError('TIMEOUT', `no reachable host has the latest version of ${address}`, {

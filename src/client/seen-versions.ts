@@ -4,6 +4,7 @@
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
+import type { BzzzError } from '../base/errors.ts';
 import { canonicalAddress } from './addresses.ts';
 import type { Base } from './outbox-policy.ts';
 
@@ -89,3 +90,7 @@ export class VersionDeduplicator {
     return true;
   }
 }
+
+/** Returns the version in a GONE error, or null for any other error or if there is none. */
+export const goneVersion = ({ code, details }: BzzzError): number | null =>
+  code === 'GONE' && typeof details.version === 'number' ? details.version : null;

@@ -10,7 +10,6 @@ import { BzzzError } from '../base/errors.ts';
 import { OPERATION_HEADER, OPERATION_ID } from '../base/token-text.ts';
 import { bytesOf } from './arguments.ts';
 import type { Call, HostChoice, RunCall } from './dispatcher.ts';
-import { toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
 import { queryText, readJson } from './responses.ts';
 import type { Signature, SignOptions } from './types.ts';
@@ -58,7 +57,7 @@ async function cacheKey(prefix: string, message: Uint8Array): Promise<string | u
   return hash && `${prefix} ${new Uint8Array(hash).toBase64()}`;
 }
 
-const newOperationId = (): string => toHex(crypto.getRandomValues(new Uint8Array(16)));
+const newOperationId = (): string => crypto.getRandomValues(new Uint8Array(16)).toHex();
 
 function signCall(
   key: string,

@@ -7,7 +7,7 @@
 import { BzzzError } from '../base/errors.ts';
 import { isEcdsaSuite } from '../threshold/suite-names.ts';
 import { badArgument, bytesOf } from './arguments.ts';
-import { fromHex, toHex } from './hex.ts';
+import { fromHex } from './hex.ts';
 import type { Hash, Signature, SignOptions } from './types.ts';
 
 export interface SignRequest extends Pick<SignOptions, 'hash' | 'path' | 'fresh' | 'publicKey'> {
@@ -91,8 +91,8 @@ export function answersRequest(request: SignRequest, signed: Signature, using: V
     hash,
     path: hash ? (path ?? 'm') : path,
     publicKey: (path === undefined && request.publicKey?.toLowerCase()) || publicKey,
-    messageHash: toHex(using.digest('sha256', message)),
-    digest: hash && toHex(using.digest(hash, message)),
+    messageHash: using.digest('sha256', message).toHex(),
+    digest: hash && using.digest(hash, message).toHex(),
   };
   return (
     Object.entries(expected).every(([name, value]) => signed[name as keyof Signature] === value) &&

@@ -18,7 +18,7 @@ const selectsMock = ({ origins }: EffectiveConfig, key: keyof typeof SETTINGS): 
 
 /**
  * Describes each daemon component that uses its mock backend, and the source of that setting.
- * @param effective the configuration, with legacy settings already mapped by `applyAliases`.
+ * @param effective the configuration, with the on/off switches already mapped by `applyAliases`.
  */
 export const daemonMocks = (effective: EffectiveConfig): readonly string[] =>
   DAEMON_BACKENDS.filter((key) => effective.config[key] === 'mock').map((key) =>

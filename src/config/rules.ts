@@ -1,6 +1,6 @@
 /**
  * Cross-checks settings against each other and against the roster (the signed member list), and
- * maps legacy settings onto current ones. A conflict message names both settings and their sources.
+ * derives the backends from the on/off switches. A conflict message names both settings and their sources.
  * Pure.
  * @module
  */
@@ -33,7 +33,7 @@ type SwitchKey = 'useRealDht' | 'useDistributedResolver' | 'useRealConnector';
 type FallbackKey = 'fallbackOnError' | 'connectorFallback';
 
 /**
- * A legacy on/off setting and the backend setting that replaces it must agree if both come from the
+ * An on/off switch and the component's backend setting must agree if both come from the
  * same layer (flags, environment or file).
  */
 const switchMatchesBackend =
@@ -104,10 +104,10 @@ function forbiddenMocks(e: EffectiveConfig): readonly string[] {
 
 /**
  * Derives a component's backend (`mock` is local, `real` uses the network, and `hybrid` falls back
- * from the network to local) from legacy settings. A legacy setting applies only if its source has
+ * from the network to local) from the on/off switches. A switch applies only if its source has
  * higher precedence than that of the backend setting.
  *
- * | Legacy setting | Resulting backend |
+ * | Switch | Resulting backend |
  * | --- | --- |
  * | `dht.enabled: false` | `mock` |
  * | `dht.enabled: true` | `hybrid` if the fallback is on, otherwise `real` |

@@ -69,7 +69,7 @@ export const UCXL_SETTINGS = {
     'BZZZ_USE_DISTRIBUTED_RESOLVER',
     is.bool,
     true,
-    'Legacy alias for resolver.backend: false selects local, true selects hybrid, and auto has no effect',
+    'On/off switch for resolver.backend: false selects local, true selects hybrid, and auto has no effect',
     { defaultWord: 'auto', live: true },
   ),
 } as const;

@@ -129,7 +129,7 @@ describe('--help', () => {
   });
 
   it('shows aliases', async () => {
-    expect((await run('help', 'all')).stdout).toMatch(/^ {2}roster, members +List/m);
+    expect((await run('help', 'all')).stdout).toMatch(/^ {2}ls, list +List/m);
     const { stdout } = await run('key', '--help');
     expect(stdout).toMatch(/^ {2}ls, list +List keys/m);
     expect(stdout).toMatch(/^ {2}refresh, rotate +Rotate/m);
@@ -218,8 +218,6 @@ describe('aliases', () => {
     ['invite list', 'invite ls'],
     ['session list -q', 'session ls -q'],
     ['key rotate release', 'key refresh release'],
-    ['members', 'roster'],
-    ['members promote shelf', 'roster promote shelf'],
     [`approve ${SESSION.sessionId} --yes`, `session approve ${SESSION.sessionId} --yes`],
     [`deny ${SESSION.sessionId} --reason no`, `session deny ${SESSION.sessionId} --reason no`],
   ])('`%s` is the same as `%s`', async (alias, original) => {
@@ -238,7 +236,7 @@ describe('aliases', () => {
 
   it('get the usage line of their command, and are suggested for typos', async () => {
     expect((await run('key', 'rotate')).stderr).toContain('the syntax is bzzz key refresh <name>');
-    expect((await run('membres')).stderr).toContain('did you mean members?');
+    expect((await run('key', 'rotaet')).stderr).toContain('did you mean rotate?');
   });
 
   it.each(['delete', 'remove', 'rm'])('`key %s` only suggests retire and forget', async (word) => {
@@ -249,7 +247,7 @@ describe('aliases', () => {
 
   it('are in the manual page', () => {
     const page = manualPage(program, '1.2.3');
-    for (const alias of ['members', 'key list', 'key rotate']) {
+    for (const alias of ['key list', 'key rotate']) {
       expect(page).toContain(`(alias: ${alias})`);
     }
     expect(page).toMatch(/^\.B approve <id>$/m);
@@ -267,7 +265,7 @@ describe('completion', () => {
     ['key ro', 'rotate'],
     ['key li', 'list'],
     ['key rotate x', 'xkeys'],
-    ['members remove x', 'xhosts'],
+    ['roster remove x', 'xhosts'],
     ['approve x', 'xsessions'],
     ['deny x', 'xsessions'],
   ])('in bash completes `%s` to %s', async (line, word) => {

@@ -1,4 +1,4 @@
-/** The library's key and leader methods with a login, on hosts that fail, lie or run 0.5. */
+/** The library's key and leader methods with a login, on hosts that fail, lie or run 0.7. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { validate } from '../../src/base/api-input.ts';

@@ -539,7 +539,7 @@ describe('a name that gets another key', () => {
 
   it('is refused on the command line, also with the state of release 0.5', async () => {
     const { hosts, key, home, env } = await setUp();
-    const state = JSON.stringify([['k', key.keyId, key.suite], false, false]);
+    const state = JSON.stringify([['k', key.keyId, key.suite, key.publicKey], false, false]);
     await loginFromTokens([env.BZZZ_TOKEN], env, {})!.remember('key k', state);
     for (const host of hosts) host.serve = () => ({ ...key, keyId: OTHER });
     const ran = await inProcess(['key', 'show', 'k', '--json'], { home, env });

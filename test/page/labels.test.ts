@@ -93,7 +93,7 @@ describe('the labels of the web UI', () => {
 
   it('summarise whether all keys can sign', () => {
     const announcement = (total: number, cannot: number) =>
-      summary({ keys: { total, cannot, found: total, rows: [] } } as never)?.text;
+      summary({ keys: { total, decrypting: 0, cannot, found: total, rows: [] } } as never)?.text;
     expect([
       announcement(0, 0),
       announcement(1, 0),
@@ -119,12 +119,10 @@ describe('the labels of the web UI', () => {
       keySummary({ ...key, suite: 'ed25519', policy: 'auto' }),
       keySummary({ ...key, suite: 'ecdsa-p256', policy: 'approve', formats: ['x509', 'future'] }),
       keySummary({ ...key, suite: 'tdh2', policy: 'auto', decrypts: true }),
-      keySummary(key),
     ]).toEqual([
       'ed25519 key that signs any message',
       'ecdsa-p256 key that signs only X.509 certificates and future, with approval',
       'tdh2 key that decrypts any ciphertext',
-      '',
     ]);
   });
 
@@ -152,7 +150,7 @@ describe('the labels of the web UI', () => {
   it('keep the headline green only without warnings', () => {
     const of = (cannot: number, length: number, severity = 'warning') =>
       headline({
-        keys: { total: 2, cannot, rows: [] },
+        keys: { total: 2, decrypting: 0, cannot, rows: [] },
         warnings: Array(length).fill({ severity }),
       } as never);
     expect([of(0, 0), of(0, 6), of(1, 1), of(0, 1, 'error')]).toEqual([

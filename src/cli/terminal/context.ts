@@ -428,7 +428,7 @@ export class Context {
    * 3. `BZZZ_TOKEN`, `BZZZ_TOKEN_FILE` and `BZZZ_ENDPOINT` select a remote host. They override
    *    `BZZZ_DATA_DIR`, so that a command that is given a token never runs with the owner's rights.
    * 4. The client package uses the client library's token file, unless a local daemon is named. The
-   *    full package ignores that setting, as earlier releases did.
+   *    full package ignores that setting.
    */
   async isRemote(effective?: EffectiveConfig): Promise<boolean> {
     const { endpoint, tokenFile, socket, dataDir } = this.options;

@@ -25,7 +25,7 @@ const NOT_A_MEMBER = ['awaiting-approval', 'not-admitted', 'removed'];
 async function requireMember(client: HostClient): Promise<void> {
   // The status only improves the caller's error, so it may be missing.
   const status = await client.unchecked('GET /v1/status').catch(() => undefined);
-  const cause = status?.warningDetails?.find(({ id }) => NOT_A_MEMBER.includes(id));
+  const cause = status?.warningDetails.find(({ id }) => NOT_A_MEMBER.includes(id));
   if (cause) throw new BzzzError('NOT_A_MEMBER', cause.text, { hint: cause.remedy });
 }
 

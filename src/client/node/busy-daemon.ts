@@ -9,7 +9,6 @@
  * | -------------------------------------------------------- | --------------------------- |
  * | is stalled or stopped, and its listen backlog is full    | EAGAIN from `connect`       |
  * | is out of file descriptors (libuv accepts, then closes)  | ECONNRESET or EPIPE         |
- * | is an earlier release and at its connection limit        | ECONNRESET or EPIPE         |
  * | has locked its database but is not listening yet         | ENOENT, or ECONNREFUSED     |
  * |                                                          | from a stale socket         |
  * @module

@@ -32,6 +32,7 @@ import {
   withoutObservers,
   witnessesOf,
 } from '../known-hosts.ts';
+import { migratePins } from '../legacy.ts';
 import { isKeyOperation, mostTelling } from '../retry-policy.ts';
 import { interrupted, onAbort } from '../signals.ts';
 import {
@@ -71,6 +72,8 @@ interface HostToken {
   readonly userExpires: number | null;
 }
 
+/** Starts the name of each stored fact. */
+const FACT = 'confirmed-';
 const MINUTE_MS = 60_000;
 const STATEMENT_MS = 5 * MINUTE_MS;
 const TOKEN_MS = 60 * MINUTE_MS;
@@ -139,6 +142,10 @@ export class Login implements Authenticator {
     this.#known = this.#supplied;
     this.#digest = hostsDigest(this.#known);
     this.#loadHosts();
+    // The store reports no failure to write, and keeps the entries in memory.
+    void migratePins(this, () =>
+      [...store.names()].flatMap((name) => (name.startsWith(FACT) ? [store.get(name)] : [])),
+    );
     const { at, repeats, digest } = fieldsOf(store.get('polled'));
     if (typeof at === 'number') this.#polled = { at, repeats: Number(repeats) || 0, digest };
   }
@@ -240,7 +247,7 @@ export class Login implements Authenticator {
 
   /** A new link starts afresh, because its user may no longer trust the earlier witnesses. */
   #factEntry(subject: string, digest = hostsDigest(this.#supplied)): string {
-    return `confirmed-${idOf(`${digest} ${subject}`)}`;
+    return FACT + idOf(`${digest} ${subject}`);
   }
 
   /** Makes later commands start with this host, which saves them the wait for one that is down. */

@@ -6,7 +6,7 @@
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { badArgument } from '../arguments.ts';
-import { fromHex, toHex } from '../hex.ts';
+import { fromHex } from '../hex.ts';
 import { CALL, checkOptions, type Rule, refusal, TEXT } from '../options.ts';
 import { interrupted, onAbort } from '../signals.ts';
 import type { Connector, Key, SignOptions } from '../types.ts';
@@ -89,7 +89,7 @@ export async function derivedSigner(
   const root = typeof key === 'string' ? await lookUp(client, key, signal) : key;
   const { keyId } = root;
   const derived = derivePublicKey(chain, root, path);
-  const expected = toHex(derived.publicKey);
+  const expected = derived.publicKey.toHex();
   const common = { timeoutMs, meta, path: path === 'm' ? undefined : path };
 
   const sign: DerivedSigner['sign'] = async (message, own = {}) => {

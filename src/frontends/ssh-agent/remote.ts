@@ -12,7 +12,6 @@
 import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { identityOf, namedKeys } from '../../client/confirmed-key.ts';
-import { toHex } from '../../client/hex.ts';
 import type { Host } from '../../client/host.ts';
 import type { HostClient } from '../../client/host-client.ts';
 import { checkListedNames, checkListedOrigins } from '../../client/known-names.ts';
@@ -236,7 +235,7 @@ export class RemoteAgent {
       this.#keysOf(host).some(({ keyId }) => keyId === key.keyId),
     );
     const { signature } = await this.#cluster.signWithKey(key.keyId, message, {
-      publicKey: toHex(key.publicKey),
+      publicKey: key.publicKey.toHex(),
       timeoutMs,
       signal,
       isEligible: (host) => hosts.some((one) => one.host === host),
