@@ -26,7 +26,7 @@ import { Secret } from '../src/threshold/secret.ts';
 import { addressOfPath } from '../src/ucxl/file-paths.ts';
 import { signVersion } from '../src/ucxl/versions/store/version.ts';
 import type { Cluster } from '../test/support/cluster.ts';
-import { type Dealt, manyCertificates } from '../test/support/many-keys.ts';
+import { type Dealt, keyRow, manyCertificates } from '../test/support/many-keys.ts';
 import { quietLogger } from '../test/support/world.ts';
 
 /** Shamir sharing of a new Ed25519 key with a threshold of 2, by a trusted dealer. */
@@ -111,8 +111,7 @@ export async function fillStores(
     const writes = keys.map(async ({ keyId, certificate, shares }) => {
       const share = shares[i];
       assert(share !== undefined, 'each host has a share');
-      const row = { v: 1, certificate, createdAtMs: now, sinceMs: now, retirement: null };
-      await root.sub('keys').put(`c/${keyId}`, encode(row));
+      await root.sub('keys').put(...keyRow(certificate, clusterId, now));
       const stored = { share, epoch: 0, attached: new Uint8Array() };
       await keystore.restore(keyId as KeyId, stored, () => true);
     });

@@ -1,7 +1,6 @@
 /**
- * Reads the keys in a decrypted backup of any release, without a data directory. The rows are
- * loaded in memory by the code that loads them after a restore, so old rows are migrated and every
- * certificate is verified.
+ * Reads the keys in a decrypted backup, without a data directory. The rows are migrated and loaded
+ * in memory as after a restore, so every certificate is verified.
  * @module
  */
 
@@ -20,6 +19,7 @@ import { SEALS_TABLE, SETS } from '../mpc/redundancy/seal-rows.ts';
 import type { SealSet } from '../mpc/redundancy/seal-set.ts';
 import type { KeyInfo } from '../mpc/types.ts';
 import { loadRoster } from '../roster/store.ts';
+import { migrate } from '../storage/migrations/migrate.ts';
 import { suiteOf } from '../threshold/suites/index.ts';
 import type { KeyShare, Sharing } from '../threshold/types.ts';
 import type { BackupHead, BackupShare, DecryptedBackup } from './contents.ts';
@@ -86,9 +86,13 @@ export async function readBackupKeys(
       else if (item.table === 'keys') rows.set(item.row[0], new Uint8Array(item.row[1]));
     }
     const wanted = only === undefined ? rows : rowsMentioning(only, rows);
-    const listed = [...wanted.keys()].filter((row) => /^[cdh]\//.test(row)).map(keyIdInRow);
+    const root = scratchStore(new Map());
+    const kv = root.sub('keys');
+    for (const row of wanted) await kv.put(...row);
+    await migrate(root);
+    const listed = await Array.fromAsync(kv.entries('h/'), ([row]) => keyIdInRow(row));
     const keyring = await Keyring.open({
-      kv: scratchStore(wanted),
+      kv,
       self,
       clusterId,
       certificates,
@@ -109,7 +113,7 @@ export async function readBackupKeys(
         states: matchStates(current, former, byKey.get(keyId) ?? [], suite),
       });
     }
-    const damaged = [...new Set(listed)].filter((keyId) => !keys.has(keyId));
+    const damaged = listed.filter((keyId) => !keys.has(keyId));
     return { keys, shares, damaged, [Symbol.dispose]: wipe };
   } catch (thrown) {
     wipe();
@@ -131,7 +135,7 @@ function matchStates(
   const isUnmatched = ({ share }: Pick<SavedState, 'share'>): boolean =>
     share !== undefined && !stored.some((state) => state.share === share);
   if (!shares.some(isUnmatched)) return stored;
-  // Version 0.3 kept no former states, but the certificate may still have a stale share's link.
+  // A share has no former state if the key's state was lost. The certificate may have its link.
   const earlier = earlierStates(current.state).map((state) => match(createEntry(state, current)));
   return [...stored, ...earlier.filter(isUnmatched).reverse()];
 }

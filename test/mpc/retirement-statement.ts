@@ -3,7 +3,7 @@
 import type { ClusterId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import type { Signer } from '../../src/base/ports.ts';
-import type { RetirableKey } from '../../src/mpc/certificate/retirement.ts';
+import type { RetirableKey } from '../../src/mpc/legacy/retirement.ts';
 import { TOPICS, wire } from '../../src/mpc/runtime/wire.ts';
 import type { TestNode } from './service/cluster.ts';
 

@@ -48,7 +48,7 @@ export async function holdKeys(
       const keystore = await Keystore.open({ kv, clusterId, self, random: systemRandom, source });
       const stored = { share, epoch: 0, attached: new Uint8Array() };
       const restored = rows.map(([row]) => {
-        return keystore.restore(row.slice('c/'.length) as KeyId, stored, () => true);
+        return keystore.restore(row.slice('h/'.length) as KeyId, stored, () => true);
       });
       await Promise.all(restored);
     } finally {

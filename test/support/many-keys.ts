@@ -1,8 +1,10 @@
 /** Generates key certificates and shares in bulk, for tests with many keys. */
 import type { ClusterId, Epoch, PeerId } from '../../src/base/brands.ts';
-import { encode } from '../../src/base/codec.ts';
 import type { Random, Signer } from '../../src/base/ports.ts';
 import { encodeCertificate, keyIdOf } from '../../src/mpc/certificate/certificate.ts';
+import { initialHistory, openEvidence } from '../../src/mpc/certificate/history.ts';
+import { createEntry } from '../../src/mpc/keys/key-entry.ts';
+import { encodeState } from '../../src/mpc/keys/key-rows.ts';
 import { signProposal } from '../../src/mpc/proposal.ts';
 import { signMessage } from '../../src/mpc/protocols/dkg/machine/messages.ts';
 import { suiteOf } from '../../src/threshold/suites/index.ts';
@@ -33,10 +35,27 @@ interface Made {
 export function* manyKeys(
   ...args: Parameters<typeof manyCertificates>
 ): Generator<readonly [string, Uint8Array]> {
-  for (const { keyId, certificate } of manyCertificates(...args)) {
-    const stored = { v: 1, certificate, createdAtMs: null, sinceMs: 0, retirement: null };
-    yield [`c/${keyId}`, encode(stored)];
-  }
+  for (const { certificate } of manyCertificates(...args)) yield keyRow(certificate, args[1]);
+}
+
+/** Returns the key ring row of a new key. Its certificate is not verified. */
+export function keyRow(
+  certificate: Uint8Array,
+  clusterId: ClusterId,
+  createdAtMs: number | null = null,
+): readonly [string, Uint8Array] {
+  const state = initialHistory(openEvidence(certificate, { clusterId, isVerified: true }));
+  const entry = createEntry(state, {
+    createdAtMs,
+    sinceMs: createdAtMs ?? 0,
+    knownSinceMs: createdAtMs ?? 0,
+    reshareEpoch: null,
+    isShadowed: false,
+    isRestored: false,
+    isPortable: true,
+    retirement: undefined,
+  });
+  return [`h/${entry.key.keyId}`, encodeState(entry)];
 }
 
 /** Generates certificates that share one public key and differ only in their session. */

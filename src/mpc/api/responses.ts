@@ -238,7 +238,7 @@ export const key = z.strictObject({
     .optional(),
   /**
    * This host signed the result of a reshare that did not complete, and that can still take effect.
-   * `recipients` were dealt shares. The list is empty if an earlier release ran the reshare.
+   * `recipients` were dealt shares. The list is empty if they are unknown.
    */
   undecidedReshare: z.strictObject({ recipients: z.array(peerId) }).optional(),
   /** How much of the space for rule changes is used. Absent below 75. */

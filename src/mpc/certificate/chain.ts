@@ -5,10 +5,9 @@
  * (signed approvals). A link also names the key's holders (hosts with a share) and requesters
  * (hosts that may request signatures). The two lists are matched as in the table below.
  *
- * This validation accepts a reshare without consents, because the first release created such
- * reshares. It therefore never decides what a host accepts from a peer (history.ts does). It is
- * used to migrate stored certificates, to show a peer's state to the operator, and to validate
- * records.
+ * This validation accepts a reshare without consents (legacy/histories.ts). It therefore never
+ * decides what a host accepts from a peer (history.ts does). It is used to migrate stored
+ * certificates, to show a peer's state to the operator, and to validate records.
  *
  * | the next link has           | the next changes          | result                      |
  * | --------------------------- | ------------------------- | --------------------------- |
@@ -23,6 +22,7 @@
  * @module
  */
 import { keyConfigOf, sameHolders, samePeers, withKeyConfig } from '../key-config.ts';
+import { afterUnrecordedReshare } from '../legacy/histories.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import { appliesTo, type Consent, decodeChange, selectQuorum } from './consents.ts';
 import { needsVersion4, type ParsedCertificate } from './encoding.ts';
@@ -68,7 +68,7 @@ export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHisto
     if (agreed === undefined || retired !== undefined) return undefined;
     const change = decodeChange(agreed.body);
     if (!appliesTo(change, key.keyId, applied, config)) return undefined;
-    // Older releases reject a change unless every one of its consents is valid.
+    // Every consent must be valid, including those beyond the threshold.
     const threshold = Math.max(config.threshold, agreed.consents.length);
     const consents = selectQuorum(
       change,
@@ -105,11 +105,7 @@ export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHisto
     while (reached !== undefined && (reached.retired || !matchesLink(reached.config, linkKey))) {
       reached = step(reached);
     }
-    const { threshold, parties, requesters } = linkKey;
-    position = reached ?? {
-      ...position,
-      config: { ...position.config, threshold, parties, requesters },
-    };
+    position = reached ?? { ...position, config: afterUnrecordedReshare(position.config, linkKey) };
     key = withKeyConfig(linkKey, position.config);
     hash = link.hash;
   }

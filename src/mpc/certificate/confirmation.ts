@@ -5,9 +5,9 @@
  * consents in time.
  *
  * They are signed with the identity key, like the consents. A share may have been wiped or
- * refreshed by the time that the proof is needed. They travel beside the certificate, because
- * earlier releases reject a certificate with unknown fields. Only a compacted certificate contains
- * some (compaction.ts). A protected key also needs share proofs of its latest state (state-proof.ts).
+ * refreshed by the time that the proof is needed. They are collected after the change, so they
+ * travel beside the certificate. Only a compacted certificate contains some (compaction.ts). A
+ * protected key also needs share proofs of its latest state (state-proof.ts).
  * @module
  */
 import { z } from 'zod';

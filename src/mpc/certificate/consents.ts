@@ -13,7 +13,7 @@
  *
  * A consent refers to the configuration and not to the current shares, so a refresh does not
  * invalidate it. A dealer's signature on the result of a reshare cannot replace a consent, because
- * version 0.1 signed such results without asking the operator, and those signatures remain valid.
+ * valid links exist that dealers signed without asking their operators (legacy/histories.ts).
  * @module
  */
 import { z } from 'zod';

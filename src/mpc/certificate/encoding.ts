@@ -3,12 +3,12 @@
  * (signed records of a key generation, refresh or reshare; see link.ts) and a list of agreed
  * configuration changes (consents.ts). There are four format versions.
  *
- * | version | content                                                   | readable by   |
- * | ------- | --------------------------------------------------------- | ------------- |
- * | 1       | a single link, without a wrapper                          | every release |
- * | 2       | several links                                             | every release |
- * | 3       | links and changes, or a version 2 key generation proposal | 0.2 and later |
- * | 4       | version 3 with confirmations, compressed with DEFLATE     | 0.6 and later |
+ * | version | content                                                   |
+ * | ------- | --------------------------------------------------------- |
+ * | 1       | a single link, without a wrapper                          |
+ * | 2       | several links                                             |
+ * | 3       | links and changes, or a version 2 key generation proposal |
+ * | 4       | version 3 with confirmations, compressed with DEFLATE     |
  *
  * Version 4 is used only once a certificate has outgrown its record (compaction.ts). Every change
  * repeats the key's whole configuration, so compression leaves little more than the signatures.
@@ -99,9 +99,6 @@ export const linksFit = (links: readonly Uint8Array[]): boolean =>
   links.length <= MAX_LINKS &&
   links.reduce((sum, { length }) => sum + length, 0) <= LIMITS.recordBytes;
 
-export const needsVersion3 = ({ links, changes }: ParsedCertificate): boolean =>
-  changes.length > 0 || links[0]?.signed.proposal.v === 2;
-
 /** Whether a certificate has outgrown a record of `maxBytes`, now or earlier. */
 export const needsVersion4 = (
   parts: ParsedCertificate,
@@ -112,7 +109,9 @@ export const needsVersion4 = (
 
 function encodeExpanded(parts: ParsedCertificate): Uint8Array {
   const links = parts.links.map(({ bytes }) => bytes);
-  if (needsVersion3(parts)) return encode({ v: 3, links, changes: parts.changes });
+  const { changes } = parts;
+  if (changes.length > 0 || parts.links[0]?.signed.proposal.v === 2)
+    return encode({ v: 3, links, changes });
   const [first, ...more] = links;
   return first !== undefined && more.length === 0 ? first : encode({ v: 2, links });
 }
@@ -121,8 +120,8 @@ const compress = (expanded: Uint8Array): Uint8Array =>
   encode({ v: 4, deflated: new Uint8Array(deflateRawSync(expanded)) });
 
 /**
- * Encodes with the lowest possible version, so that older releases can read the result. Hosts may
- * encode one state differently, so nothing signs or hashes the result.
+ * Encodes with the lowest possible version. Hosts compare the bytes to recognize their own state,
+ * but may keep different consents and links for one state, so nothing signs or hashes the result.
  */
 export const encodeParts = (parts: ParsedCertificate): Uint8Array =>
   needsVersion4(parts) ? compress(encodeExpanded(parts)) : encodeExpanded(parts);

@@ -154,7 +154,7 @@ export function appliedChanges(history: KeyHistory): readonly AppliedChange[] {
   return history.changes.map(({ body }, number): AppliedChange => {
     const change = decodeChange(body);
     const after = change.terms ?? history.config;
-    // Version 0.1 reshared without recording a change, which leaves a gap in the history.
+    // An unrecorded reshare leaves a gap in the history (legacy/histories.ts).
     const before = appliesTo(change, change.keyId, number, previous) ? previous : after;
     previous = after;
     return describeChange(change, before);

@@ -13,6 +13,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText, taggedHashHex } from '../../base/bytes.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { keyConfigOf, nextRequesters, sameHolders, sameKeyConfig } from '../key-config.ts';
+import { afterUnrecordedReshare } from '../legacy/histories.ts';
 import type { KeyConfig, Party } from '../types.ts';
 import { createChange, type DecodedChange, decodeChange, openConsent } from './consents.ts';
 import {
@@ -46,13 +47,10 @@ export function lineage(state: KeyHistory): readonly KeyHistory[] {
     config,
     retired: undefined,
   });
-  // The first release reshared without a change, so any link may name the first holders.
+  // Any link may name the holders before the first change.
   const { config: initial } = initialHistory(state);
   const first = state.links
-    .map(({ signed }) => signed.proposal)
-    .map(({ threshold, parties, requesters }) =>
-      at(0, { ...initial, threshold, parties, requesters }),
-    )
+    .map(({ signed }) => at(0, afterUnrecordedReshare(initial, signed.proposal)))
     .find((candidate) => hasPassed(state, configHash(candidate)));
   const later = state.changes.slice(0, -1).flatMap(({ body }, i) => {
     const { terms } = decodeChange(body);

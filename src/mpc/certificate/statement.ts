@@ -39,7 +39,7 @@ export const element = field.bytesUpTo(ELEMENT_BYTES);
  */
 export const elements = z.array(element).max(LIMITS.parties + 1);
 
-/** Rejects unknown fields, because a certificate must mean the same to every release. */
+/** Rejects unknown fields, because a certificate must mean the same to every host. */
 export const statementSchema = z.strictObject({
   ...messageHeader,
   keyId: field.hash<KeyId>(),

@@ -1,8 +1,8 @@
 /**
  * Signs, collects and stores the confirmations of key changes (certificate/confirmation.ts). This
- * host's own are signed on demand from its stored state of the key, so they also cover the changes
- * that it applied under an earlier release. For a protected key, only the confirmations that a
- * state proof backs are reported (state-proofs.ts).
+ * host's own are signed on demand from its stored state of the key, so they cover every change that
+ * it has applied. For a protected key, only the confirmations that a state proof backs are reported
+ * (state-proofs.ts).
  * @module
  */
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';

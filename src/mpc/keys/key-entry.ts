@@ -12,7 +12,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { HeadOrder } from '../../ucxl/kinds.ts';
 import { certificateRank } from '../certificate/certificate.ts';
-import { encodeParts, needsVersion3, needsVersion4 } from '../certificate/encoding.ts';
+import { encodeParts, needsVersion4 } from '../certificate/encoding.ts';
 import {
   appliedChanges,
   configHash,
@@ -22,10 +22,17 @@ import {
   keyOf,
 } from '../certificate/history.ts';
 import { keyAtLink } from '../certificate/link.ts';
-import type { Retirement } from '../certificate/retirement.ts';
 import { sameHolders } from '../key-config.ts';
 import { hasFlag } from '../proposal.ts';
 import type { KeyInfo } from '../types.ts';
+
+/** Who retired a key, and when. */
+export interface Retirement {
+  readonly by: PeerId;
+  readonly timeMs: number;
+  /** The retirement statement (legacy/retirement.ts), if this host has one. */
+  readonly envelope: Uint8Array | undefined;
+}
 
 /** Local metadata stored with the state of a key. Times are from this host's wall clock. */
 export interface KeyMetadata {
@@ -55,10 +62,7 @@ export interface KeyMetadata {
   readonly reshareEpoch: number | null;
   /** Whether the certificate, read on its own, yields the same state. */
   readonly isPortable: boolean;
-  /**
-   * Set if the key is retired, either by agreement of the operators or by a single host's signed
-   * message, as in the first release.
-   */
+  /** Set if the key is retired, which is permanent. */
   readonly retirement: Retirement | undefined;
 }
 
@@ -81,9 +85,7 @@ export interface KeyEntry extends KeyMetadata {
   readonly changeCount: number;
   /** See `certificateRank`. */
   readonly order: HeadOrder;
-  /** Whether the certificate has format version 3 or later. */
-  readonly isVersion3: boolean;
-  /** Whether the certificate has format version 4, which release 0.5 cannot read. */
+  /** Whether the certificate has outgrown a record (certificate/compaction.ts). */
   readonly isCompacted: boolean;
 }
 
@@ -111,7 +113,6 @@ export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry 
     creator: firstLink(state).signed.proposal.proposer,
     changeCount: state.changes.length,
     order: certificateRank(state),
-    isVersion3: needsVersion3(state),
     isCompacted: needsVersion4(state),
   };
 }

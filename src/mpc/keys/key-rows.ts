@@ -1,29 +1,21 @@
 /**
- * Database layout of the keyring (this host's list of keys), and migration from earlier releases.
- * Those releases stored only a key's certificate, its signed public record.
+ * Database layout of the keyring (this host's list of keys).
  *
  * | row            | content                                                               |
  * | -------------- | --------------------------------------------------------------------- |
  * | `h/<key id>`   | this host's state of the key, with a checksum                         |
  * | `o/<id>/<sid>` | a former state, which describes a retained share                      |
- * | `c/`, `d/<id>` | the key's certificate, for earlier releases; `d/` if it has version 3 |
  * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
  * | `g/<key id>`   | a listed key that most other hosts did not supply (listed-names.ts)   |
  * | `k/<key id>`   | the confirmations of the key's changes (key-table.ts)                 |
  * | `q/<key id>`   | the state proofs of a protected key (key-table.ts)                    |
- * | `r/<key id>`   | set while the rules from a snapshot need a review                     |
  * | `u/<key id>`   | the hosts that received shares in unfinished reshares (key-table.ts)  |
  * | `x/<key id>`   | the changes that `key trust` or `key recover` removed (key-table.ts)  |
  * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |
  *
- * A certificate row becomes the key's state only if there is no state row. Otherwise the
- * certificate is validated as if it came from a peer, because after a downgrade an earlier release
- * may have updated it with weaker checks.
- *
  * A state row is written only after its certificate has been verified, so startup checks just the
- * checksum. Rows from a backup are the exception, and an earlier release restores them without
- * setting `restored`. Startup therefore verifies every row until it has set the row `keys-verified`,
- * which is in a namespace that no release backs up.
+ * checksum. Rows from a restore or a migration are the exception. Startup therefore verifies every
+ * row until it has set the row `keys-verified`, which is in a namespace that is never restored.
  * @module
  */
 import { z } from 'zod';
@@ -33,56 +25,39 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { KeyValue, Logger } from '../../base/ports.ts';
-import { isFrostSuite } from '../../threshold/suite-names.ts';
-import { isPortable } from '../certificate/certificate.ts';
-import { openChain } from '../certificate/chain.ts';
-import {
-  advance,
-  type HistoryDeps,
-  MAX_EPOCH,
-  openEvidence,
-  reopenHistory,
-} from '../certificate/history.ts';
-import { compactLinks, epochOf, rejectCertificate } from '../certificate/link.ts';
-import { MAX_RETIREMENT_BYTES, openRetirement } from '../certificate/retirement.ts';
+import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import { type HistoryDeps, reopenHistory } from '../certificate/history.ts';
 import { keyConfigSchema } from '../key-config.ts';
-import { createEntry, isHolder, type KeyEntry, nextMetadata } from './key-entry.ts';
+import { MAX_RETIREMENT_BYTES, openRetirement } from '../legacy/retirement.ts';
+import { createEntry, hasAcceptedRules, isHolder, type KeyEntry } from './key-entry.ts';
 
 const STATE = 'h/';
 const FORMER = 'o/';
-/**
- * Certificates of format version 3 have their own prefix, because the first release would treat
- * such a row as corrupt.
- */
-const CERTIFICATE = { first: 'c/', version3: 'd/' } as const;
 const FORGOTTEN = 'f/';
-const NEEDS_REVIEW = 'r/';
 const RESTORED = 'restored';
 const VERIFIED = 'keys-verified';
 const ROW_BYTES = 2 * LIMITS.recordBytes;
 
-const certificateSchema = z.strictObject({
+const stateSchema = z.strictObject({
   v: z.literal(1),
   certificate: field.bytesUpTo(LIMITS.recordBytes),
   createdAtMs: field.uint.nullable(),
   sinceMs: field.uint,
   retirement: field.bytesUpTo(MAX_RETIREMENT_BYTES).nullable(),
-});
-const stateSchema = certificateSchema.extend({
   terms: keyConfigSchema,
   knownSinceMs: field.uint,
   reshareEpoch: field.uint.nullable(),
   isShadowed: z.boolean(),
   isRestored: z.boolean(),
   isPortable: z.boolean(),
+  needsReview: z.literal(true).exactOptional(),
 });
 const checksumSchema = z.strictObject({
   body: field.bytesUpTo(ROW_BYTES),
   sha256: field.bytes(32),
 });
 
-type Writes = Parameters<KeyValue['batch']>[0];
+type Writes = readonly KeyValueOp[];
 
 export interface RowDeps extends HistoryDeps {
   readonly kv: KeyValue;
@@ -107,24 +82,22 @@ export async function markStateLost(kv: KeyValue, keyId: KeyId): Promise<void> {
   if ((await kv.get(STATE + keyId)) === undefined) await kv.put(STATE + keyId, new Uint8Array(1));
 }
 
-const certificateFields = (entry: KeyEntry): object => ({
-  v: 1,
-  certificate: entry.certificate,
-  createdAtMs: entry.createdAtMs,
-  sinceMs: entry.sinceMs,
-  retirement: entry.retirement?.envelope ?? null,
-});
-
-export function encodeState(entry: KeyEntry): Uint8Array {
+/** @param needsReview applies only to a key's current state on this host, and not to snapshots. */
+export function encodeState(entry: KeyEntry, needsReview = false): Uint8Array {
   const { state, reshareEpoch, knownSinceMs, isShadowed, isRestored, isPortable } = entry;
   const body = encode({
-    ...certificateFields(entry),
+    v: 1,
+    certificate: entry.certificate,
+    createdAtMs: entry.createdAtMs,
+    sinceMs: entry.sinceMs,
+    retirement: entry.retirement?.envelope ?? null,
     terms: state.config,
     reshareEpoch,
     knownSinceMs,
     isShadowed,
     isRestored,
     isPortable,
+    ...(needsReview && { needsReview }),
   });
   return encode({ body, sha256: sha256(body) });
 }
@@ -137,45 +110,15 @@ export const putFormer = (entry: KeyEntry): Writes => [
 
 export const deleteFormer = (entry: KeyEntry): Writes => [{ type: 'del', key: formerRow(entry) }];
 
-/** The mark has its own row, because earlier releases reject unknown fields in a state. */
-function reviewWrites({ key: { keyId }, needsReview, isRestored }: KeyEntry): Writes {
-  if (!needsReview) return [];
-  const key = NEEDS_REVIEW + keyId;
-  return [isRestored ? { type: 'put', key, value: new Uint8Array(1) } : { type: 'del', key }];
-}
+export const putEntry = (entry: KeyEntry): Writes => [
+  {
+    type: 'put',
+    key: STATE + entry.key.keyId,
+    value: encodeState(entry, !hasAcceptedRules(entry)),
+  },
+];
 
-/**
- * Returns the writes that store an entry. Omits the certificate row if older releases would misread
- * the certificate, or do not know its suite or format version.
- */
-export function putEntry(entry: KeyEntry): Writes {
-  const { key, isPortable, isCompacted } = entry;
-  const put = { type: 'put', key: STATE + key.keyId, value: encodeState(entry) } as const;
-  const { first, version3 } = CERTIFICATE;
-  // Delete the previous certificate row too, or a downgrade would bring back the key's earlier
-  // rules.
-  if (!isPortable || isCompacted || !isFrostSuite(key.suite)) {
-    return [
-      put,
-      ...reviewWrites(entry),
-      { type: 'del', key: first + key.keyId },
-      { type: 'del', key: version3 + key.keyId },
-    ];
-  }
-  const [row, other] = entry.isVersion3 ? [version3, first] : [first, version3];
-  return [
-    put,
-    ...reviewWrites(entry),
-    { type: 'put', key: row + key.keyId, value: encode(certificateFields(entry)) },
-    { type: 'del', key: other + key.keyId },
-  ];
-}
-
-export const deleteEntry = (keyId: KeyId): Writes =>
-  [STATE, NEEDS_REVIEW, ...Object.values(CERTIFICATE)].map((prefix) => ({
-    type: 'del',
-    key: prefix + keyId,
-  }));
+export const deleteEntry = (keyId: KeyId): Writes => [{ type: 'del', key: STATE + keyId }];
 
 /** Returns the write that blocks or unblocks a key id or a creator. */
 export const setForgotten = (id: string, isForgotten: boolean): Writes => [
@@ -194,42 +137,27 @@ export interface StoredKeys {
   readonly damaged: ReadonlySet<string>;
 }
 
-/** Loads all keys and migrates rows from earlier releases. Logs and skips corrupt rows. */
+/** Loads all keys. Logs and skips corrupt rows. */
 export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   const { kv, local, self, log } = deps;
   const isRestored = (await kv.get(RESTORED)) !== undefined;
   const wasVerified = (await local?.get(VERIFIED)) !== undefined;
   const stateDeps = { ...deps, isVerified: wasVerified && !isRestored };
-  const stored = new Map<string, KeyEntry>();
+  const entries: KeyEntry[] = [];
   const damaged = new Set<string>();
+  const writes: KeyValueOp[] = [];
   for await (const [row, bytes] of kv.entries(STATE)) {
     const entry = skipIfCorrupt(row, log, () => readState(bytes, stateDeps));
     if (entry === undefined) damaged.add(row.slice(STATE.length));
-    else stored.set(entry.key.keyId, entry);
+    else if (isRestored && isHolder(entry.key, self)) {
+      const marked = { ...entry, isRestored };
+      entries.push(marked);
+      writes.push(...putEntry(marked));
+    } else entries.push(entry);
   }
-  for await (const [row] of kv.entries(NEEDS_REVIEW)) {
-    const entry = stored.get(row.slice(NEEDS_REVIEW.length));
-    if (entry !== undefined) stored.set(entry.key.keyId, { ...entry, needsReview: true });
-  }
-  const entries = new Map(stored);
-  // Read `d/` before `c/`. If both rows exist, the `c/` row is newer, because only a downgraded
-  // release writes it without deleting the `d/` row.
-  for (const prefix of [CERTIFICATE.version3, CERTIFICATE.first]) {
-    for await (const [row, bytes] of kv.entries(prefix)) {
-      const known = entries.get(row.slice(prefix.length));
-      const entry = skipIfCorrupt(row, log, () => readCertificate(bytes, known, deps));
-      if (entry !== undefined) entries.set(entry.key.keyId, entry);
-    }
-  }
-  const all = [...entries.values()].map((entry) => {
-    // A state rebuilt from a certificate row may be outdated, so treat it like a restored backup.
-    const mayBeOutdated = isRestored || damaged.has(entry.key.keyId);
-    return mayBeOutdated && isHolder(entry.key, self) ? { ...entry, isRestored: true } : entry;
-  });
-  const writes = all.filter((entry) => entry !== stored.get(entry.key.keyId)).flatMap(putEntry);
   if (isRestored) writes.push({ type: 'del', key: RESTORED });
   // A rejected row may have a valid checksum, so it must be verified again until it is replaced.
-  const isVerified = stateDeps.isVerified || [...damaged].every((id) => entries.has(id));
+  const isVerified = stateDeps.isVerified || damaged.size === 0;
   try {
     if (wasVerified && !isVerified)
       await local?.batch([{ type: 'del', key: VERIFIED }], { sync: true });
@@ -247,7 +175,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
     const entry = skipIfCorrupt(row, log, () => readState(bytes, deps));
     if (entry !== undefined) former.push(entry);
   }
-  return { entries: all, former, forgotten, damaged };
+  return { entries, former, forgotten, damaged };
 }
 
 function skipIfCorrupt(row: string, log: Logger, read: () => KeyEntry): KeyEntry | undefined {
@@ -279,58 +207,7 @@ export function readState(bytes: Uint8Array, deps: HistoryDeps): KeyEntry {
     ...metadata,
     retirement: undefined,
   });
-  return withRetirementStatement(entry, retirement, deps);
-}
-
-function readCertificate(
-  bytes: Uint8Array,
-  known: KeyEntry | undefined,
-  deps: HistoryDeps,
-): KeyEntry {
-  const row = decode('key', certificateSchema, bytes, ROW_BYTES);
-  const { certificate, createdAtMs, sinceMs } = row;
-  if (known !== undefined) {
-    const isNew = !equalBytes(known.certificate, certificate);
-    const state = isNew ? advance(known.state, openEvidence(certificate, deps), deps) : known.state;
-    const entry =
-      state === known.state
-        ? known
-        : createEntry(state, {
-            ...nextMetadata(state, known),
-            sinceMs,
-            isPortable: isPortable(state, deps),
-          });
-    return entry.retirement === undefined
-      ? withRetirementStatement(entry, row.retirement, deps)
-      : entry;
-  }
-  const evidence = openEvidence(certificate, deps);
-  if (evidence.links.some((link) => epochOf(link) > MAX_EPOCH))
-    rejectCertificate('the epoch is out of range');
-  const state = { ...openChain(evidence, deps), links: compactLinks(evidence.links) };
-  const entry = createEntry(state, {
-    createdAtMs,
-    sinceMs,
-    knownSinceMs: createdAtMs ?? sinceMs,
-    reshareEpoch: null,
-    isShadowed: false,
-    isRestored: false,
-    isPortable: isPortable(state, deps),
-    retirement: undefined,
-  });
-  return withRetirementStatement(entry, row.retirement, deps);
-}
-
-/**
- * Adds a stored retirement statement: the signed message with which a single host retired a key in
- * the first release.
- */
-function withRetirementStatement(
-  entry: KeyEntry,
-  envelope: Uint8Array | null,
-  deps: HistoryDeps,
-): KeyEntry {
-  if (envelope === null) return entry;
-  const retirement = entry.retirement ?? openRetirement(envelope, entry, deps.clusterId);
-  return { ...entry, retirement: { ...retirement, envelope } };
+  if (retirement === null) return entry;
+  const { by, timeMs } = entry.retirement ?? openRetirement(retirement, entry, deps.clusterId);
+  return { ...entry, retirement: { by, timeMs, envelope: retirement } };
 }

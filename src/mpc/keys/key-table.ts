@@ -1,7 +1,7 @@
 /**
- * A table with one row per key, for data that accompanies the key's state. Earlier releases reject
- * a state row with unknown fields, but ignore other rows. The tables are in the keyring's namespace
- * (key-rows.ts), so backups include them.
+ * A table with one row per key, for data that accompanies the key's state. A key works without its
+ * row, which is written independently of the state. The tables are in the keyring's namespace
+ * (key-rows.ts).
  * @module
  */
 import type { z } from 'zod';

@@ -91,7 +91,7 @@ export function keyFile(path: string, random: Random): KeySource {
     async read(create) {
       const found = await readPrivate(path, 'key file', KEY_BYTES);
       if (found?.length === KEY_BYTES) return [found];
-      // The first release could leave an empty file if the power failed during its first startup.
+      // An empty file holds no key, so it is treated like a missing one.
       const isEmpty = found?.length === 0;
       if (found !== undefined && !isEmpty) {
         throw new BzzzError('KEYSTORE_LOCKED', `${path} is not a valid key file`, {

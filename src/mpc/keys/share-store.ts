@@ -205,7 +205,7 @@ export class ShareStore {
       const entry = keyring.byId(keyId) ?? known;
       const { key } = entry;
       const links: KeyInfo[] = [];
-      // A share that became stale under an earlier release has no former state.
+      // A stale share has no former state if the key's state was lost and came back from a peer.
       const unrecorded = this.status(keyId) === 'stale' ? entry.earlierEpochs : [];
       for (const link of [...keyring.formerStates(keyId).map((one) => one.key), ...unrecorded]) {
         using secret = (await this.#openAny(link))?.signingShare;
@@ -303,7 +303,7 @@ export class ShareStore {
     });
   }
 
-  /** Names a key's retained shares after their verifying shares, as version 0.3 expects. */
+  /** Names a key's retained shares after their verifying shares, so that erasure finds corrupt ones. */
   retainAs({ keyId, suite }: KeyInfo): RetainAs {
     return (share) => displacedId(keyId, suiteOf(suite, this.#deps.suites).verifyingShareOf(share));
   }

@@ -1,7 +1,7 @@
 /**
  * The keys that the operator has stopped (disabled) on this host. Stopping needs nobody else's
- * consent, and other hosts keep using the key. The encrypted share is moved to a row that no
- * release reads for signing.
+ * consent, and other hosts keep using the key. The encrypted share is moved to a row that
+ * signing does not read.
  *
  * | state   | event                          | next state |
  * | ------- | ------------------------------ | ---------- |

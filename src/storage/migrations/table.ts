@@ -17,6 +17,7 @@
  * @module
  */
 import type { KeyValue } from '../../base/ports.ts';
+import { foldKeyRows } from './key-rows.ts';
 
 /** @param root the whole store, with the changes of earlier steps. Nothing is committed yet. */
 export type Step = (root: KeyValue) => Promise<void>;
@@ -37,6 +38,7 @@ export const MIGRATIONS: readonly Migration[] = [
     to: 6,
     steps: [
       // One step on each line.
+      foldKeyRows,
     ],
   },
 ];

@@ -16,11 +16,11 @@ import {
   signDenial,
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
-import { openRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { proofsCodec } from '../../../src/mpc/certificate/state-proof.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { openJoinToken, signJoinToken } from '../../../src/mpc/join-token.ts';
+import { openRetirement } from '../../../src/mpc/legacy/retirement.ts';
 import { openProposal, signProposal, withFlag } from '../../../src/mpc/proposal.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
 import {

@@ -15,7 +15,7 @@ import {
   createChange,
   signConsent,
 } from '../../../src/mpc/certificate/consents.ts';
-import { encodeParts, needsVersion3 } from '../../../src/mpc/certificate/encoding.ts';
+import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import { keyOfLink, openLink } from '../../../src/mpc/certificate/link.ts';
 import { keyConfigOf, withKeyConfig } from '../../../src/mpc/key-config.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo } from '../../../src/mpc/types.ts';
@@ -63,7 +63,7 @@ describe('rule changes in a certificate', () => {
   it('take effect in order, each with a threshold of consents', () => {
     const first = amend(held.certificate, agreed(made, 0, approve));
     expect(first.keyInfo).toMatchObject({ policy: 'approve', epoch: 0, keyId: made.keyId });
-    expect([needsVersion3(first.chain), first.chain.changes.length]).toEqual([true, 1]);
+    expect(first.chain.changes).toHaveLength(1);
     const back = amend(encodeParts(first.chain), agreed(first.keyInfo, 1, keyConfigOf(made)));
     expect(back.keyInfo.policy).toBe('auto');
     expect(certificateRank(back.chain)[1]).toBeGreaterThan(certificateRank(first.chain)[1]);

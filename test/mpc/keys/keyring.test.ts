@@ -14,9 +14,11 @@ import { markKeysRestored, putEntry } from '../../../src/mpc/keys/key-rows.ts';
 import { type KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import type { DkgProposal, KeyConfig } from '../../../src/mpc/types.ts';
 import type { Member, Role } from '../../../src/roster/types.ts';
+import { migrate } from '../../../src/storage/migrations/migrate.ts';
 import { amendCertificate } from '../../support/certificates.ts';
 import { dealKey, manyCertificates } from '../../support/many-keys.ts';
 import { memoryKeyValue, quietLogger, testRandom, testSigner } from '../../support/world.ts';
+import { signRetirement } from '../retirement-statement.ts';
 
 const clusterId = 'c1'.repeat(32) as ClusterId;
 const [a, b, c, observer, outsider] = (await Promise.all(
@@ -61,8 +63,22 @@ function agreed({ key, changeCount }: KeyEntry, rules: Partial<KeyConfig>) {
   return { body, consents: [a, b].map((by) => signConsent(id, 1_000, clusterId, by).envelope) };
 }
 
-const rowOf = (bytes: Uint8Array) =>
-  encode({ v: 1, certificate: bytes, createdAtMs: null, sinceMs: 5, retirement: null });
+/** The row in which data formats 1 to 5 store a key's certificate. */
+const rowOf = (bytes: Uint8Array, retirement: Uint8Array | null = null) =>
+  encode({ v: 1, certificate: bytes, createdAtMs: null, sinceMs: 5, retirement });
+
+const damage = (rows: Map<string, Uint8Array>, row: string) =>
+  rows.set(
+    row,
+    rows.get(row)!.map((byte, i) => (i === 99 ? ~byte : byte)),
+  );
+
+/** Changes the last signature. */
+function forged(bytes: Uint8Array): Uint8Array {
+  const copy = bytes.slice();
+  copy[copy.length - 40]! ^= 1;
+  return copy;
+}
 
 describe('the keyring', () => {
   it('finds a key by id, name and session, including after a restart', async () => {
@@ -116,46 +132,112 @@ describe('the keyring', () => {
     expect(ring.list().map(({ key }) => key.name)).toEqual(['a', 'c']);
   });
 
-  it('recovers a key with one corrupt row, and skips a key whose rows are all corrupt', async () => {
+  it('skips a key whose row is corrupt, and has its rules confirmed once a peer has sent it', async () => {
     const map = new Map<string, Uint8Array>();
     const ring = await open(memoryKeyValue(map));
-    const { keyId } = (await ring.add(certificate('a'))).entry.key;
+    const { entry } = await ring.add(certificate('a'));
     await ring.add(certificate('b'));
-    const names = async () => (await open(memoryKeyValue(map))).list().map(({ key }) => key.name);
-    const damage = (row: string) =>
-      map.set(
-        row,
-        map.get(row)!.map((byte, i) => (i === 99 ? ~byte : byte)),
-      );
-    damage(`h/${keyId}`);
-    expect(await names()).toEqual(['a', 'b']);
-    expect((await open(memoryKeyValue(map))).get(keyId).isRestored).toBe(true);
-    for (const prefix of ['h/', 'c/']) damage(prefix + keyId);
-    expect(await names()).toEqual(['b']);
+    expect(map.size).toBe(2);
+    damage(map, `h/${entry.key.keyId}`);
+    const restarted = await open(memoryKeyValue(map));
+    expect(restarted.list().map(({ key }) => key.name)).toEqual(['b']);
+    await restarted.add(entry.certificate, { from: a.peerId });
+    expect((await open(memoryKeyValue(map))).get('a').isRestored).toBe(true);
+  });
+});
+
+describe('the migration of key rows', () => {
+  /** A host that has stored the key `release`, and has been restarted. */
+  async function host() {
+    const rows = new Map<string, Uint8Array>();
+    const root = memoryKeyValue(rows);
+    const keys = root.sub('keys');
+    const start = () => open(keys, {}, root.sub('node'));
+    const bytes = certificate('release');
+    const { entry } = await (await start()).add(bytes, { createdAtMs: 7 });
+    const upgrade = async () => {
+      await migrate(root, { from: 1 });
+      return start();
+    };
+    const prefixes = () => Array.fromAsync(keys.entries(), ([row]) => row.slice(0, 2));
+    return { rows, keys, bytes, entry, keyId: entry.key.keyId, upgrade, prefixes };
+  }
+
+  it('deletes the copy of a key, and keeps its state', async () => {
+    const { keys, bytes, entry, keyId, upgrade, prefixes } = await host();
+    await keys.put(`c/${keyId}`, rowOf(bytes));
+    expect((await upgrade()).get(keyId)).toEqual(entry);
+    expect(await prefixes()).toEqual(['h/']);
+  });
+
+  it('makes a certificate the state of its key, and otherwise treats it as untrusted evidence', async () => {
+    const { keys, bytes, entry, keyId, upgrade, prefixes } = await host();
+    const limits = { perMinute: 3 };
+    const strict = amendCertificate(bytes, agreed(entry, { limits }), clusterId);
+    await keys.del(`h/${keyId}`);
+    await keys.put(`d/${keyId}`, rowOf(strict));
+    const migrated = (await upgrade()).get(keyId);
+    expect(migrated).toMatchObject({ key: { limits }, sinceMs: 5, isRestored: false });
+
+    // After a downgrade, the earlier release lost the change.
+    await keys.put(`c/${keyId}`, rowOf(bytes));
+    expect((await upgrade()).get(keyId)).toEqual(migrated);
+
+    // Or it applied a further change, whose consents must be valid.
+    const change = agreed(migrated, { limits: { perMinute: 7 } });
+    const amended = (consents: Uint8Array[]) =>
+      rowOf(amendCertificate(strict, { ...change, consents }, clusterId));
+    await keys.put(`d/${keyId}`, amended(change.consents.map(forged)));
+    expect((await upgrade()).get(keyId)).toEqual(migrated);
+    await keys.put(`d/${keyId}`, amended(change.consents));
+    expect((await upgrade()).get(keyId).key.limits).toEqual({ perMinute: 7 });
+    expect(await prefixes()).toEqual(['h/']);
+  });
+
+  it('rebuilds a corrupt state from its copy, and has its rules confirmed', async () => {
+    const { rows, keys, bytes, entry, keyId, upgrade } = await host();
+    await keys.put(`c/${keyId}`, rowOf(bytes));
+    damage(rows, `keys!h/${keyId}`);
+    expect((await upgrade()).get(keyId)).toMatchObject({ key: entry.key, isRestored: true });
+  });
+
+  it('keeps an invalid certificate on disk, and treats its key as corrupt', async () => {
+    const { keys, bytes, keyId, upgrade, prefixes } = await host();
+    await keys.del(`h/${keyId}`);
+    await keys.put(`c/${keyId}`, rowOf(forged(bytes)));
+    const ring = await upgrade();
+    expect([ring.size, await prefixes()]).toEqual([0, ['c/', 'h/']]);
+    expect((await ring.add(bytes)).entry.isRestored).toBe(true);
+  });
+
+  it("does not adopt another cluster's key", async () => {
+    const { keys, upgrade } = await host();
+    const other = 'c2'.repeat(32) as ClusterId;
+    const [made] = manyCertificates(1, other, [a, b, c], random, { outcome });
+    await keys.put(`c/${made!.keyId}`, rowOf(made!.certificate));
+    expect((await upgrade()).list().map(({ key }) => key.name)).toEqual(['release']);
+  });
+
+  it('keeps a key retired that a statement retired, and ignores a forged statement', async () => {
+    const { keys, bytes, entry, keyId, upgrade } = await host();
+    await keys.put(`c/${keyId}`, rowOf(bytes, signRetirement(entry, 9, clusterId, outsider)));
+    expect((await upgrade()).get(keyId)).toEqual(entry);
+    await keys.put(`c/${keyId}`, rowOf(bytes, signRetirement(entry, 9, clusterId, a)));
+    expect((await upgrade()).get(keyId).retirement).toMatchObject({ by: a.peerId, timeMs: 9 });
+  });
+
+  it('keeps the mark on rules that need a review, until the key is confirmed', async () => {
+    const { keys, entry, keyId, upgrade, prefixes } = await host();
+    await keys.batch(putEntry({ ...entry, isRestored: true }));
+    await keys.put(`r/${keyId}`, new Uint8Array(1));
+    const ring = await upgrade();
+    expect([ring.get(keyId).needsReview, await prefixes()]).toEqual([true, ['h/']]);
+    await ring.confirm(keyId, ring.get(keyId));
+    expect((await upgrade()).get(keyId)).toEqual(entry);
   });
 });
 
 describe('stored rows', () => {
-  it('from an earlier release are migrated once, and are treated as untrusted evidence afterwards', async () => {
-    const bytes = certificate('release');
-    const { entry } = await (await open(memoryKeyValue())).add(bytes);
-    const { keyId } = entry.key;
-    const strict = amendCertificate(bytes, agreed(entry, { policy: 'approve' }), clusterId);
-    const map = new Map([[`d/${keyId}`, rowOf(strict)]]);
-    const migrated = (await open(memoryKeyValue(map))).get(keyId);
-    expect(migrated.key.policy).toBe('approve');
-
-    // After a downgrade, the earlier release lost the change.
-    map.delete(`d/${keyId}`);
-    map.set(`c/${keyId}`, rowOf(bytes));
-    expect((await open(memoryKeyValue(map))).get(keyId).key.policy).toBe('approve');
-
-    // Or it applied a further change.
-    const limits = { perMinute: 7 };
-    map.set(`d/${keyId}`, rowOf(amendCertificate(strict, agreed(migrated, { limits }), clusterId)));
-    expect((await open(memoryKeyValue(map))).get(keyId).key.limits).toEqual(limits);
-  });
-
   it('are marked as restored on a holder after a restore, until they are confirmed', async () => {
     for (const [self, isMarked] of [
       [c, true],
@@ -191,13 +273,6 @@ describe('startup', () => {
     return { rows, start, names, entry, keyId, forge };
   }
 
-  /** Changes the signature of the last statement. */
-  function forged(bytes: Uint8Array): Uint8Array {
-    const copy = bytes.slice();
-    copy[copy.length - 40]! ^= 1;
-    return copy;
-  }
-
   it('reads its own rows without verifying their signatures again', async () => {
     const { start, names, entry, forge } = await host();
     expect((await start()).get('a')).toEqual(entry);
@@ -210,7 +285,6 @@ describe('startup', () => {
     const row = Buffer.from(rows.get(`h/${keyId}`)!);
     row.set(forged(entry.certificate), row.indexOf(entry.certificate));
     rows.set(`h/${keyId}`, new Uint8Array(row));
-    rows.delete(`c/${keyId}`);
     expect(await names()).toEqual(['b']);
   });
 
@@ -221,28 +295,11 @@ describe('startup', () => {
     expect([await names(), await names()]).toEqual([['b'], ['b']]);
   });
 
-  it('verifies rows that an earlier release restored into a new database', async () => {
+  it('verifies rows that were copied into a new database', async () => {
     const { names, forge } = await host();
     await forge();
     const empty = memoryKeyValue();
     expect([await names(empty), await names(empty)]).toEqual([['b'], ['b']]);
-  });
-
-  it('verifies the certificates that a downgraded release wrote', async () => {
-    const { rows, start, entry, keyId } = await host();
-    const [added] = manyCertificates(1, clusterId, [a, b, c], random, { outcome });
-    rows.set(`c/${added!.keyId}`, rowOf(forged(added!.certificate)));
-    const change = agreed(entry, { policy: 'approve' });
-    const amended = (consents: Uint8Array[]) =>
-      rowOf(encode({ v: 3, links: [entry.certificate], changes: [{ ...change, consents }] }));
-    rows.set(`d/${keyId}`, amended(change.consents.map(forged)));
-    const doubting = await start();
-    expect([doubting.size, doubting.get('a').key.policy]).toEqual([2, 'auto']);
-
-    rows.set(`c/${added!.keyId}`, rowOf(added!.certificate));
-    rows.set(`d/${keyId}`, amended(change.consents));
-    const ring = await start();
-    expect([ring.size, ring.get('a').key.policy]).toEqual([3, 'approve']);
   });
 
   it("verifies a peer's certificate afterwards", async () => {

@@ -13,9 +13,10 @@ import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { dkgParticipants } from '../../../src/mpc/proposal.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { foldKeyRows } from '../../../src/storage/migrations/key-rows.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import { testSettings } from '../../support/settings.ts';
-import { testRandom } from '../../support/world.ts';
+import { memoryKeyValue, testRandom } from '../../support/world.ts';
 import { deliverRetirement, signRetirement } from '../retirement-statement.ts';
 import {
   type ClusterOptions,
@@ -253,7 +254,7 @@ describe('a change that the holders agree to', () => {
     expect(epoch).toBe(1);
     await all([a, b, d], 'active 1');
     const entry = d.deps.keyring.get('release');
-    expect([entry.changeCount, entry.isVersion3]).toEqual([1, true]);
+    expect(entry.changeCount).toBe(1);
     await sign(d, 'ours');
   });
 
@@ -476,6 +477,7 @@ describe('key retirement', () => {
       `keys!c/${key.keyId}`,
       encode({ v: 1, certificate, createdAtMs: 1, sinceMs: 1, retirement }),
     );
+    await foldKeyRows(memoryKeyValue(a.disk));
     await cluster.boot(a);
     expect(a.party.key('release').status).toBe('retired');
     await cluster.boot(late);

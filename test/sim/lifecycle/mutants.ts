@@ -129,7 +129,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   },
   {
     name: 'a restored host uses the rules of its backup',
-    edits: [edit('mpc/keys/key-rows.ts', 'mayBeOutdated = isRestored ||', 'mayBeOutdated =')],
+    edits: [edit('mpc/keys/key-rows.ts', 'if (isRestored && isHolder(', 'if (false && isHolder(')],
     expects: 'AUTHORIZED',
     seed: 334,
   },

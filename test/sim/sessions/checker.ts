@@ -22,7 +22,6 @@ import { type Invariant, Violation } from '../violation.ts';
 import { openEnvelope } from './envelope.ts';
 import type { Host } from './host.ts';
 import { Losses } from './losses.ts';
-import { IS_ECDSA } from './mode.ts';
 import type { Sent } from './network.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';
@@ -261,10 +260,7 @@ export class Checker {
   }
 
   #checkCertificates(host: Host): void {
-    // An ECDSA key has no certificate row for earlier releases, so read its state row.
-    const prefixes = IS_ECDSA ? ['keys!h/'] : ['keys!c/', 'keys!d/'];
-    const rows = prefixes.flatMap((prefix) => [...host.disk.keys(prefix)]);
-    for (const key of rows) this.#checkCertificate(host, key);
+    for (const key of host.disk.keys('keys!h/')) this.#checkCertificate(host, key);
   }
 
   /** Verifies a stored certificate and checks that it conflicts with no other known key. */
@@ -272,7 +268,7 @@ export class Checker {
     const bytes = disk.contents.get(key);
     if (bytes === undefined || this.#seen.has(bytes)) return;
     this.#seen.add(bytes);
-    const row = IS_ECDSA ? decode<{ readonly body: Uint8Array }>(bytes).body : bytes;
+    const row = decode<{ readonly body: Uint8Array }>(bytes).body;
     const { certificate } = decode<{ readonly certificate: Uint8Array }>(row);
     const { clusterId, suites } = this.#world;
     const { keyInfo, chain } = verifyCertificate(certificate, clusterId, { suites });

@@ -170,8 +170,8 @@ export class ImportManager {
   }
 
   /**
-   * Erases the pending shares of import attempts that have no record. Records are missing only
-   * after an upgrade from version 0.2 or a restore from backup.
+   * Erases the pending shares of import attempts that have no record. A restore brings back such
+   * shares without their records, and {@link checkRetry} could not account for them.
    */
   async eraseUnrecorded(shares: Pick<ShareStore, 'pending' | 'dropPending'>): Promise<void> {
     for (const { id, imported } of await shares.pending.list()) {

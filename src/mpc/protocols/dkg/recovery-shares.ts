@@ -102,7 +102,7 @@ export class RecoveryShares {
     const { keyring } = this.#services.deps;
     const entry = keyring.get(keyId);
     const applied = [entry, ...keyring.formerStates(keyId), ...this.#supplied(keyId)];
-    // Version 0.3 kept no former states, but the certificate may still have a stale share's link.
+    // A share has no former state if the key's state was lost. The certificate may have its link.
     const all = [...applied.map(({ state }) => state), ...earlierStates(entry.state)];
     const held: KeyHistory[] = [];
     for (const states of Map.groupBy(all, (state) => currentLink(state).signed.sid).values()) {

@@ -1,25 +1,28 @@
 /**
- * Key retirement, which is permanent (keys/usability.ts).
- * The operators of the hosts with a share agree to it (consents.ts), and it is recorded
- * in the key's certificate, its signed public record. Every host that learns of it refuses to sign.
- * Shares stay on disk until each operator wipes them.
+ * Retirement statements. In release 0.1, a single requester (a host that may request signatures)
+ * retired a key with one signed message. Since then, a retirement is a change in the key's
+ * certificate, to which the holders' operators consent, and no host signs a statement.
  *
- * In the first release, a single requester (a host that may request signatures) could retire a key
- * with one signed message, the retirement statement. This file still verifies such statements,
- * because stored data can contain them.
+ * A host that stored a statement keeps the key retired, and sends the statement with the key's
+ * certificate. A received statement does not retire the key. It only proposes the retirement to the
+ * operators. Statements stay signed, because peers and the readers of snapshots verify them.
  * @module
  */
 
 import { z } from 'zod';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
+import type { RosterView } from '../../roster/types.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** Maximum size of a signed retirement statement. */
 export const MAX_RETIREMENT_BYTES = 2_048;
+/** Maximum number of statements remembered for deduplication. */
+const MAX_STATEMENTS = 4_096;
 
 const schema = z.strictObject({
   v: z.literal(1),
@@ -34,12 +37,10 @@ const schema = z.strictObject({
   timeMs: field.uint,
 });
 
-/** Who retired a key, and when. */
-export interface Retirement {
+interface RetirementStatement {
   readonly by: PeerId;
   readonly timeMs: number;
-  /** The retirement statement, if this host has one. */
-  readonly envelope: Uint8Array | undefined;
+  readonly envelope: Uint8Array;
 }
 
 /** The key data needed to verify a retirement statement. */
@@ -49,16 +50,11 @@ export interface RetirableKey {
   readonly earlierEpochs: readonly KeyInfo[];
   /** The host that proposed the key generation. */
   readonly creator: PeerId;
+  /** Undefined unless the key is retired already. */
+  readonly retirement?: object | undefined;
 }
 
 const retirementDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/retire/1`;
-
-/**
- * Returns the key id in a statement, without checking that its author may retire the key.
- * {@link openRetirement} checks that.
- */
-export const retirementKeyId = (envelope: Uint8Array, clusterId: ClusterId): KeyId =>
-  openAndDecode(envelope, clusterId).payload.keyId;
 
 /**
  * Whether a peer may sign a retirement statement: the key's creator, or a current or former
@@ -76,7 +72,7 @@ export function openRetirement(
   envelope: Uint8Array,
   known: RetirableKey,
   clusterId: ClusterId,
-): Retirement {
+): RetirementStatement {
   const { signer, payload } = openAndDecode(envelope, clusterId);
   const { keyId, epoch, name } = known.key;
   const isValid =
@@ -101,4 +97,46 @@ function openAndDecode(envelope: Uint8Array, clusterId: ClusterId) {
   }
   const { signer, payload } = openEnvelope(retirementDomain(clusterId), envelope);
   return { signer, payload: decode('retirement statement', schema, payload, MAX_RETIREMENT_BYTES) };
+}
+
+interface StatementDeps<Entry> {
+  readonly roster: () => RosterView;
+  readonly keyring: { byId(keyId: KeyId): Entry | undefined };
+}
+
+/** Turns the statements that peers send into proposals. */
+export class RetirementStatements<Entry extends RetirableKey> {
+  readonly #deps: StatementDeps<Entry>;
+  readonly #propose: (entry: Entry, by: PeerId) => Promise<unknown>;
+  /**
+   * The time of the latest statement, per key and author. It is used to ignore duplicates, which
+   * arrive with every exchange of certificates.
+   */
+  readonly #received = new BoundedMap<string, number>(MAX_STATEMENTS);
+
+  /** @param propose asks this host's operator whether to retire a key. */
+  constructor(deps: StatementDeps<Entry>, propose: (entry: Entry, by: PeerId) => Promise<unknown>) {
+    this.#deps = deps;
+    this.#propose = propose;
+  }
+
+  /** @throws BAD_MESSAGE or NOT_A_MEMBER if the statement's author is not authorized. */
+  async receive(envelope: Uint8Array): Promise<void> {
+    const { clusterId, members } = this.#deps.roster();
+    const entry = this.#deps.keyring.byId(openAndDecode(envelope, clusterId).payload.keyId);
+    // If the key is unknown, the next exchange of certificates with a peer delivers both the key
+    // and the statement.
+    if (entry === undefined || entry.retirement !== undefined) return;
+    const { by, timeMs } = openRetirement(envelope, entry, clusterId);
+    if (!members.has(by)) {
+      throw new BzzzError(
+        'NOT_A_MEMBER',
+        `cannot accept a key retirement from ${by}, which is not a member of the cluster`,
+      );
+    }
+    const name = `${entry.key.keyId}/${by}`;
+    if (timeMs <= (this.#received.get(name) ?? -1)) return;
+    await this.#propose(entry, by);
+    this.#received.set(name, timeMs);
+  }
 }
