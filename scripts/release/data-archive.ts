@@ -33,7 +33,6 @@ const UNDECIDED = 'ucxl://shared:notes@recorded:locks/undecided';
 
 /** The keys with signing rules, and their options for `bzzz key create`. */
 const RULED_KEYS: Readonly<Record<string, string>> = {
-  tls: "--suite ecdsa-p256 --allow 'x509:dns=*.lab,wildcard=yes,max=90d,purpose=server'",
   jwt: '--allow jws:iss=lab,max=1h,claim=any',
   ssh: '--allow ssh-cert:principal=deploy,max=8h',
   derived: "--allow 'raw:path=m/0/*'",
@@ -71,7 +70,7 @@ const SETUP: readonly string[] = [
   `echo '{"plaintext":"aGVsbG8="}' | ${transit('encrypt')} | jq '.data | {ciphertext}' > ciphertext.json`,
   'bzzz key export x25519 --format age-identity --out identity.txt',
   'echo secret | age -r "$(bzzz key export x25519 --format age)" -o secret.age',
-  "bzzz cert ca tls --subject 'O=Lab,CN=Lab CA'",
+  "bzzz cert init tls --names '*.lab' --wildcards --max 90d --subject 'O=Lab,CN=Lab CA' --threshold 2 --parties 3",
   'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr; rm wiki.key',
   'bzzz cert issue --ca tls --csr wiki.csr --days 30 --out revoked.crt',
   'bzzz cert revoke --ca tls --crl tls.crl --create revoked.crt',
@@ -246,7 +245,7 @@ async function fillCluster(cluster: ArchivedCluster): Promise<Expected['roster']
 
 async function describeKeys(cluster: ArchivedCluster): Promise<Expected['keys']> {
   const keys: Record<string, Record<string, unknown>> = {};
-  for (const name of [...Object.keys(KEYS), 'compacted', 'delegated']) {
+  for (const name of [...Object.keys(KEYS), 'tls', 'compacted', 'delegated']) {
     const key = await cluster.node(0).get<Record<string, unknown>>(`/v1/keys/${name}`);
     keys[name] = Object.fromEntries(KEY_FIELDS.map((field) => [field, key[field]]));
   }
@@ -297,7 +296,7 @@ export async function recordData(archive: string): Promise<void> {
       ...LAYOUT,
       roster,
       keys: await describeKeys(cluster),
-      restricted: [...Object.keys(RULED_KEYS), ...DECRYPTION_SUITES],
+      restricted: [...Object.keys(RULED_KEYS), 'tls', ...DECRYPTION_SUITES],
       signatures: await signWithEachSuite(cluster),
       commands: [...(await hashOutputs(cluster)), ...COMMANDS],
       scripts: SCRIPTS,

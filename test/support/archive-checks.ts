@@ -123,6 +123,18 @@ export function testArchive(archive: string, options: ArchiveOptions = {}): void
     });
   }
 
+  // These archives have a CA whose certificate and list are files. The scripts need a managed one.
+  if (scripts.some(({ script }) => script.includes('cert revoke --ca tls --crl'))) {
+    it('adopts the CA tls', async () => {
+      if ((await kept.node(0).get<{ ca?: object }>('/v1/keys/tls')).ca !== undefined) return;
+      const refused = await kept.node(1).cli(['cert', 'revoke', '--ca', 'tls', '--serial', '0a']);
+      expect(refused.stderr).toContain('bzzz cert adopt tls');
+      // Unless the scripts use the file, its revocations must come from the cluster's copy.
+      const crl = scripts.some(({ script }) => script.includes('tls.crl')) ? '--crl tls.crl' : '';
+      await Promise.all([0, 1].map((host) => kept.shell(host, `bzzz cert adopt tls ${crl}`)));
+    });
+  }
+
   it.skipIf(lacksPrograms).each(scripts)('runs $script', ({ host, script }) =>
     kept.shell(host, script),
   );

@@ -39,7 +39,7 @@ export const GROUPS = {
     'discover',
     'links',
   ],
-  People: ['login', 'logout', 'whoami', 'user', 'access'],
+  'People and programs': ['login', 'logout', 'whoami', 'user', 'access', 'token'],
   'Keys, signing and encryption': [
     'key',
     'sign',
@@ -66,7 +66,7 @@ export const GROUPS = {
     'bundle',
   ],
   'Back up and recover': ['recovery', 'snapshot', 'salvage', 'resume', 'offline'],
-  Compatibility: ['token', 'backup', 'restore'],
+  Compatibility: ['backup', 'restore'],
   'Other commands': ['mcp', 'queue', 'completion', 'version'],
 } as const satisfies HelpGroups;
 
@@ -112,13 +112,11 @@ const TOPICS: Readonly<Record<string, Topic>> = {
     ],
   },
   compatibility: {
-    summary: 'Host tokens, host backups and other older ways',
+    summary: 'Host backups and other older ways',
     groups: only('Compatibility'),
     notes: [
       'These older ways remain supported, but a new cluster does not need them:',
-      '  Host tokens         Prefer `bzzz user add` and `bzzz login`',
       '  --policy approve    Prefer --approvals, which counts users instead of hosts',
-      '  Unmanaged CAs       Prefer `bzzz cert init`, or convert one with `bzzz cert adopt`',
       '  Host backups        Prefer `bzzz snapshot save`',
       'See docs/compatibility.md.',
     ],
