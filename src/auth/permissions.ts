@@ -9,7 +9,7 @@ import { BzzzError } from '../base/errors.ts';
 import type { Address } from '../ucxl/address.ts';
 import { hasLiteralStar, isPlainPath, patternOfGlob } from '../ucxl/file-paths.ts';
 import { parseSearchPattern } from '../ucxl/versions/queries/search.ts';
-import { EVERY_KEY, type Permission } from './scope.ts';
+import type { Permission } from './scope.ts';
 
 export interface PermissionDeps {
   /**
@@ -33,7 +33,7 @@ export const parsePermissions = (
   deps: PermissionDeps,
 ): readonly Permission[] => texts.map((text) => parsePermission(text.trim(), deps));
 
-/** A plain path is stored as an address pattern, which release 0.3 can read too. */
+/** A plain path is stored as an address pattern. */
 function addressPattern(text: string, scope: string): string {
   if (!isPlainPath(text)) return text;
   if (!hasLiteralStar(text)) return patternOfGlob(text);
@@ -61,7 +61,7 @@ function parsePermission(
       : { scope, key: resolveKey(of), name: of };
   }
   if (scope === 'decrypt' && of !== undefined) {
-    return { scope, key: of === '*' ? EVERY_KEY : resolveKey(of), name: of };
+    return { scope, key: of === '*' ? null : resolveKey(of), name: of };
   }
   if (scope === 'write') {
     return {

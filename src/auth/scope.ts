@@ -49,21 +49,14 @@ export type Scope =
   | 'operate'
   | 'owner';
 
-/**
- * The key ID that is stored for `decrypt:*`. Release 0.3 cannot read a null key in this scope. It reads
- * this ID, and finds no key with it.
- */
-export const EVERY_KEY = '0'.repeat(64) as KeyId;
-
 export type Permission =
   | { readonly scope: 'read' | 'approve' | 'replace' | 'operate' }
   /** A null key means every key. */
-  | { readonly scope: 'sign'; readonly key: KeyId | null; readonly name: string }
-  /** Only a user's permission can be limited to the ciphertexts with one label. */
   | {
-      readonly scope: 'decrypt';
-      readonly key: KeyId;
+      readonly scope: 'sign' | 'decrypt';
+      readonly key: KeyId | null;
       readonly name: string;
+      /** Only a user's `decrypt` can be limited to the ciphertexts with one label. */
       readonly label?: string;
     }
   /** An address or pattern in canonical form. Null means every address. */
@@ -375,8 +368,7 @@ function covers(permission: Permission, target: Target): boolean {
   if ('key' in permission && 'key' in target) {
     if ('label' in permission && permission.label !== target.label) return false;
     const isSameScope = permission.scope === (target.scope ?? 'sign');
-    const everyKey = permission.scope === 'decrypt' ? EVERY_KEY : null;
-    return isSameScope && (permission.key === everyKey || permission.key === target.key);
+    return isSameScope && (permission.key === null || permission.key === target.key);
   }
   if (permission.scope !== 'write' || !('address' in target)) return false;
   const { address } = permission;

@@ -7,15 +7,11 @@
  * | --- | --- |
  * | `<id>` | hash of the secret, name, permissions, and times of creation, last use and expiry |
  *
- * Tokens that may `decrypt` or `replace` have their own namespace. Older releases refuse to start
- * if they find a scope that they do not know, and they never read that namespace.
- *
  * A restored token is *suspended* until the owner resumes it, because it may have been revoked after
- * the backup. Suspended tokens have a third namespace, so older releases never accept them.
+ * the backup. Suspended tokens have their own namespace.
  *
  * Rotation creates a token with the same name and scopes, and shortens the life of the old one. The
- * *previous* secret moves to a fourth namespace, where it is valid only while its successor exists.
- * An older release therefore sees one token for each name, and revoking that token revokes both.
+ * *previous* secret moves to a third namespace, where it is valid only while its successor exists.
  * Backups omit previous secrets.
  * @module
  */
@@ -42,8 +38,6 @@ export const SUSPENDED_TOKENS = 'suspended-tokens';
 export interface TokenStoreDeps extends Env {
   /** A namespace for this store alone. */
   readonly kv: KeyValue;
-  /** A second namespace, for the tokens that older releases cannot read. */
-  readonly decryptKv: KeyValue;
   /** The namespace {@link SUSPENDED_TOKENS}. */
   readonly suspendedKv: KeyValue;
   /** A namespace for the previous secrets of rotated tokens. */
@@ -105,11 +99,10 @@ interface TokenEntry {
 const permission = z.discriminatedUnion('scope', [
   z.strictObject({ scope: z.enum(['read', 'approve', 'replace', 'operate']) }),
   z.strictObject({
-    scope: z.literal('sign'),
+    scope: z.enum(['sign', 'decrypt']),
     key: field.hash<KeyId>().nullable(),
     name: z.string(),
   }),
-  z.strictObject({ scope: z.literal('decrypt'), key: field.hash<KeyId>(), name: z.string() }),
   z.strictObject({ scope: z.literal('write'), address: z.string().nullable() }),
 ]);
 const storedToken = z.strictObject({
@@ -180,12 +173,12 @@ export class TokenStore {
   static async open(deps: TokenStoreDeps): Promise<TokenStore> {
     const entry = new Map<string, TokenEntry>();
     const activeNames = new Set<string>();
-    for (const kv of [deps.kv, deps.decryptKv, deps.suspendedKv]) {
+    for (const kv of [deps.kv, deps.suspendedKv]) {
       const isSuspended = kv === deps.suspendedKv;
       for await (const [id, bytes] of kv.entries()) {
         const { v: _, hash, ...stored } = decodeToken(bytes);
         // An active token hides a suspended one of its name. Both exist after an interrupted
-        // resumption, or if an older release reused the name.
+        // resumption or replacement.
         if (!isSuspended) activeNames.add(stored.name);
         else if (activeNames.has(stored.name)) continue;
         const info = { id, ...stored, isSuspended };
@@ -194,7 +187,7 @@ export class TokenStore {
     }
     for await (const [id, bytes] of deps.rotatedKv.entries()) {
       const { successor, token } = decode('token', storedPrevious, bytes, 2 * STORED_BYTES);
-      // The rotation was interrupted, or an older release has revoked the successor.
+      // The rotation or the revocation was interrupted.
       if (entry.has(id) || !entry.has(successor)) continue;
       const { v: _, hash, ...stored } = decodeToken(token);
       const info = { id, ...stored, isSuspended: false, successor };
@@ -256,7 +249,7 @@ export class TokenStore {
         .slice(0, MAX_PREVIOUS);
       for (const one of kept) await this.#save({ ...one, info: supersede(one.info) }, false);
       // This synced batch commits the rotation, and also makes the rows above durable.
-      await this.#kvOf(current).batch(
+      await this.#deps.kv.batch(
         [
           { type: 'put', key: id, value: encodeToken(entry.info, entry.hash) },
           { type: 'del', key: current.id },
@@ -532,13 +525,8 @@ export class TokenStore {
 
   /** Deletes every row, because an interrupted resumption or rotation leaves two. */
   async #delete(token: TokenInfo, sync = true): Promise<void> {
-    const tables = [this.#deps.suspendedKv, this.#deps.rotatedKv, this.#kvOf(token)];
+    const tables = [this.#deps.suspendedKv, this.#deps.rotatedKv, this.#deps.kv];
     await Promise.all(tables.map((kv) => kv.del(token.id, { sync, retry: true })));
-  }
-
-  #kvOf(token: Pick<TokenInfo, 'may'>): KeyValue {
-    const isNew = mayDecrypt(token) || token.may.some(({ scope }) => scope === 'replace');
-    return isNew ? this.#deps.decryptKv : this.#deps.kv;
   }
 
   #isExpired({ expiresMs }: TokenInfo): boolean {
@@ -582,7 +570,7 @@ export class TokenStore {
     const token = encodeToken(info, hash);
     if (successor !== undefined)
       return rotatedKv.put(id, encode({ v: 1, successor, token }), { sync });
-    return (isSuspended ? suspendedKv : this.#kvOf(info)).put(id, token, { sync });
+    return (isSuspended ? suspendedKv : this.#deps.kv).put(id, token, { sync });
   }
 }
 

@@ -29,11 +29,6 @@ export class EvictionOrder {
     return new EvictionOrder(kv, limit, next === undefined ? 0 : Number(textOf(next)));
   }
 
-  /** True if no name has ever been added. */
-  get isNew(): boolean {
-    return this.#next === 0;
-  }
-
   /**
    * Appends a name.
    * @returns the name of the row that the caller must evict, if there are now more than `limit`.

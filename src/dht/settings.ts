@@ -24,7 +24,7 @@ export const DHT_SETTINGS = {
     'BZZZ_USE_REAL_DHT',
     optional(is.bool),
     undefined,
-    'Legacy alias for dht.backend: false selects local, true selects dht (hybrid with fallback)',
+    'Alias for dht.backend: false selects local, true selects dht (hybrid with fallback)',
     { live: true },
   ),
   fallbackOnError: defineSetting(

@@ -6,12 +6,11 @@
  */
 
 import { z } from 'zod';
-import { utf8Bytes } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Env, KeyValue } from '../base/ports.ts';
+import type { Env, KeyValue, KeyValueOp } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { Leadership, Trigger } from './machine/types.ts';
 
@@ -44,7 +43,7 @@ const TRIGGERS = [
 
 /**
  * Parses a trigger (the reason for a leader change) sent by another host. Returns undefined for
- * values that only a newer release knows.
+ * unknown values.
  */
 export const knownTrigger = (text: string | undefined): Trigger | undefined =>
   TRIGGERS.find((trigger) => trigger === text);
@@ -55,6 +54,7 @@ const schema = z.strictObject({
   since: field.uint,
   until: field.uint.nullable(),
   trigger: z.enum(TRIGGERS),
+  reported: z.enum(TRIGGERS).exactOptional(),
 });
 
 /** Pads to ten digits so that keys sort by term. */
@@ -63,11 +63,6 @@ const keyOf = ({ term }: Pick<TermRecord, 'term'>): string => String(term).padSt
 export interface HistoryDeps extends Pick<Env, 'clock' | 'log'> {
   /** A dedicated namespace for the records. */
   readonly store: KeyValue;
-  /**
-   * A separate namespace for reported triggers. They are not stored in the records, because after a
-   * downgrade an older release would reject records with an extra field.
-   */
-  readonly reported: KeyValue;
 }
 
 /** Records are kept oldest first, in memory and on disk. */
@@ -84,18 +79,11 @@ export class TermHistory {
   /** Loads the stored records. Corrupted ones are logged and skipped. */
   static async open(deps: HistoryDeps): Promise<TermHistory> {
     const records: TermRecord[] = [];
-    const reported = new Map<string, Trigger>();
-    for await (const [key, bytes] of deps.reported.entries()) {
-      const trigger = knownTrigger(new TextDecoder().decode(bytes));
-      if (trigger !== undefined) reported.set(key, trigger);
-    }
     for await (const [key, bytes] of deps.store.entries()) {
       try {
         const record = decode('term', schema, bytes, RECORD_BYTES);
-        // Older releases accepted impossibly high terms. Skip the records of such terms.
-        if (record.term >= LIMITS.term) continue;
-        const reason = reported.get(keyOf(record));
-        records.push(reason === undefined ? record : { ...record, reported: reason });
+        // Such a term comes from a faulty voter, and would sort after all real ones.
+        if (record.term < LIMITS.term) records.push(record);
       } catch (thrown) {
         const { message } = toBzzzError(thrown);
         deps.log.warn(
@@ -137,8 +125,9 @@ export class TermHistory {
     );
     const record = this.#records[at];
     if (record === undefined || record.reported === reported) return;
-    this.#records = this.#records.with(at, { ...record, reported });
-    this.#write(() => this.#deps.reported.put(keyOf(record), utf8Bytes(reported), { retry: true }));
+    const updated = { ...record, reported };
+    this.#records = this.#records.with(at, updated);
+    this.#write(updated);
   }
 
   /** Closes the last record, because there is no leader any more. */
@@ -154,27 +143,23 @@ export class TermHistory {
   }
 
   #put(record: TermRecord): void {
-    const { store, reported } = this.#deps;
     const others = this.#records.filter(({ term }) => term !== record.term);
     const evicted = others.splice(0, Math.max(0, others.length + 1 - MAX_RECORDS));
     this.#records = [...others, record];
-    const { reported: _reported, ...stored } = record;
-    const dropped = evicted.map((old) => ({ type: 'del', key: keyOf(old) }) as const);
-    this.#write(async () => {
-      await store.batch([...dropped, { type: 'put', key: keyOf(record), value: encode(stored) }], {
-        retry: true,
-      });
-      if (dropped.length > 0) await reported.batch(dropped);
-    });
+    this.#write(record, evicted);
   }
 
-  #write(work: () => Promise<void>): void {
-    this.#writes.run(work).catch((error: unknown) => {
-      const { log } = this.#deps;
-      log.warn(
-        { error: toBzzzError(error).toShape(), hint: CHECK_DISK },
-        'failed to store the leader history',
-      );
-    });
+  #write(record: TermRecord, evicted: readonly TermRecord[] = []): void {
+    const { store, log } = this.#deps;
+    const ops: KeyValueOp[] = evicted.map((old) => ({ type: 'del', key: keyOf(old) }));
+    ops.push({ type: 'put', key: keyOf(record), value: encode(record) });
+    this.#writes
+      .run(() => store.batch(ops, { retry: true }))
+      .catch((error: unknown) => {
+        log.warn(
+          { error: toBzzzError(error).toShape(), hint: CHECK_DISK },
+          'failed to store the leader history',
+        );
+      });
   }
 }

@@ -23,8 +23,7 @@ export const LEADER_TOPICS = {
 export const MAX_WAIT_MS = 60_000;
 
 /**
- * A trigger names the reason for an election. The limit leaves room for names that later releases
- * may add.
+ * A trigger names the reason for an election. The limit leaves room for new names.
  */
 const MAX_TRIGGER_LENGTH = 32;
 

@@ -44,7 +44,7 @@ export interface Approval {
   readonly head: Uint8Array;
   /** Unix time in ms. */
   readonly expiresAt: number;
-  /** The caller that approved, such as `login ada`. Release 0.5 did not store it. */
+  /** The caller that approved, such as `login ada`. */
   readonly by?: string;
   /** The request to join that this host had received at the time. No other one is approved. */
   readonly applicant?: JoinTerms;

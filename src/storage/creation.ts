@@ -3,7 +3,7 @@
  * startup.
  *
  * Creation is crash-safe: the empty store is written first, then the cluster's genesis (its
- * founding record), and the identity key last. If an identity exists, a store must therefore have
+ * founding record), and the identity key last. If an identity a store must therefore have
  * existed too. A missing store must not be replaced with an empty one, which would hide the loss of
  * the key shares.
  * @module
@@ -15,10 +15,11 @@ import { BzzzError } from '../base/errors.ts';
 import { systemRandom } from '../system/system.ts';
 import type { NodeFiles } from './cluster.ts';
 import { loadGenesis } from './cluster.ts';
-import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
+import { type DataDirPaths, removePrivateFile } from './datadir.ts';
 import { formatFile, writeFormat } from './format.ts';
 import { type Encryption, encryptExistingTlsKey } from './host-keys.ts';
 import { loadPeerId, newIdentity, peerIdOf, saveIdentity } from './identity.ts';
+import { neverHadStore } from './legacy.ts';
 import { formatRows, lastRun } from './migrations/migrate.ts';
 import { keySource } from './shares.ts';
 import { openStore, type Store } from './store.ts';
@@ -96,23 +97,16 @@ async function createStore(paths: DataDirPaths): Promise<Store> {
 }
 
 /**
- * Opens the store at startup.
- *
- * Release 0.1.0 created the store only at the daemon's first start, so an unused directory from
- * that release has none. A missing store is therefore created in two cases:
- *
- * - The host has not been admitted yet.
- * - The host founded the cluster and has never had a store. This requires that neither the `format`
- *   file nor the shares' key file exists.
- * @param hasPassphrase whether a passphrase protects the shares. If so, a missing key file proves
- * nothing, and an earlier store is assumed.
+ * Opens the store at startup. A missing store is created only if it cannot have held shares, as on a
+ * host that has not been admitted yet.
+ * @param hasPassphrase whether a passphrase protects the shares.
  * @throws the errors of {@link openStore}.
  */
 export async function openNodeStore(files: NodeFiles, hasPassphrase: boolean): Promise<Store> {
   const { paths, key, genesis, invitation } = files;
-  const hadStore =
-    hasPassphrase || (await exists(paths.shareKey)) || (await exists(formatFile(paths.db)));
-  const mayCreate = invitation !== undefined || (genesis.founder === peerIdOf(key) && !hadStore);
+  const mayCreate =
+    invitation !== undefined ||
+    (genesis.founder === peerIdOf(key) && (await neverHadStore(paths, hasPassphrase)));
   const store = await openStore(paths.db, mayCreate ? 'create' : 'existing', { willScrub: true });
   try {
     // The genesis file has no checksum, but the database and the invitation each have a copy.

@@ -10,12 +10,13 @@ import { z } from 'zod';
 import { createList, type SignedList } from '../access/list.ts';
 import type { ClusterId } from '../base/brands.ts';
 import { compareText, taggedHashHex } from '../base/bytes.ts';
-import { decode, encode } from '../base/codec.ts';
+import { check, decode, encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { RecoveryPublicKey } from '../mpc/protection/recovery-key.ts';
 import { checkRecoveryLines, type RecoveryLine } from '../mpc/protection/recovery-list.ts';
 import { corruptData } from './corrupt-data.ts';
 import { type DataDirPaths, readPrivateFile, writePrivateFile } from './datadir.ts';
+import { completeSetup } from './legacy.ts';
 
 export interface Administrator {
   readonly name: string;
@@ -54,15 +55,14 @@ const MAX_BYTES = 262_144;
 
 const adminsSchema = z.array(z.object({ name: z.string(), sshKeys: z.array(z.string()) }));
 
-const fileSchema = z.strictObject({
-  /** Covers the other fields. Release 0.5 ignores it, and omits it when it writes the file. */
-  checksum: z.string().optional(),
+const setupSchema = z.strictObject({
   digest: z.string(),
   isFounding: z.literal(true).exactOptional(),
-  admins: adminsSchema.default([]),
+  admins: adminsSchema,
   expected: z.object({ admins: adminsSchema, hosts: z.array(z.string()) }).exactOptional(),
   recovery: z.array(z.object({ host: z.string(), recipient: z.string(), passKey: z.string() })),
 });
+const fileSchema = setupSchema.extend({ checksum: z.string() });
 
 /**
  * For one administrator, this is the list that `bzzz access init` would install.
@@ -122,15 +122,20 @@ export function forJoining(setup: PendingSetup): PendingSetup {
 
 /** Hashes the setup as it is read back, without any fields that the schema drops. */
 const checksumOf = (setup: object): string =>
-  taggedHashHex('bzzz/setup-file/1', encode(fileSchema.parse(setup)));
+  taggedHashHex('bzzz/setup-file/1', encode(check('pending setup', setupSchema, setup)));
 
 /** @throws BAD_MESSAGE if the file is corrupt; DISK_FAILED. */
 export async function loadPendingSetup(paths: DataDirPaths): Promise<PendingSetup | undefined> {
   const bytes = await readPrivateFile(paths.setup, MAX_BYTES);
   try {
     if (bytes === undefined) return undefined;
-    const { checksum, ...setup } = decode('pending setup', fileSchema, bytes, MAX_BYTES);
-    if (checksum === undefined || checksum === checksumOf(setup)) return setup;
+    const fields = decode('pending setup', z.looseObject({}), bytes, MAX_BYTES);
+    const { checksum, ...setup } = check(
+      'pending setup',
+      fileSchema,
+      completeSetup(fields, checksumOf),
+    );
+    if (checksum === checksumOf(setup)) return setup;
     throw new BzzzError('BAD_MESSAGE', 'checksum mismatch');
   } catch (thrown) {
     throw corruptData(
@@ -153,16 +158,8 @@ export async function ownPendingKey(
   return own && { recipient: own.recipient, passKey: own.passKey };
 }
 
-/** Release 0.5 would ignore `expected` and join unchecked, but does not start without `admins`. */
-export function savePendingSetup(paths: DataDirPaths, setup: PendingSetup): Promise<void> {
-  const { admins: _, ...rest } = setup;
-  const fields = setup.expected ? rest : setup;
-  return writePrivateFile(
-    paths.setup,
-    encode({ ...fields, checksum: checksumOf(fields) }),
-    'replace',
-  );
-}
+export const savePendingSetup = (paths: DataDirPaths, setup: PendingSetup): Promise<void> =>
+  writePrivateFile(paths.setup, encode({ ...setup, checksum: checksumOf(setup) }), 'replace');
 
 /** Loads the setup of an admitted host, and deletes the part that applied only to its admission. */
 export async function setupAfterAdmission(paths: DataDirPaths): Promise<PendingSetup | undefined> {

@@ -81,7 +81,6 @@ export class NetworkHarness {
     const log: Logger = { ...quietLogger, warn, child: () => log };
     const tokens = await TokenStore.open({
       kv: memoryKeyValue(),
-      decryptKv: memoryKeyValue(),
       suspendedKv: memoryKeyValue(),
       rotatedKv: memoryKeyValue(),
       clock: systemClock,

@@ -16,7 +16,6 @@ async function host() {
   const clock = testClock();
   const deps = {
     kv: memoryKeyValue(rows),
-    decryptKv: memoryKeyValue(),
     suspendedKv: memoryKeyValue(),
     rotatedKv: memoryKeyValue(),
     clock,
@@ -80,7 +79,7 @@ describe('rotation', () => {
     expect((await restart()).listAll()).toHaveLength(4);
   });
 
-  it('shows one token to older releases, backups and the released list', async () => {
+  it('stores, exports and lists one token, on which the previous secret depends', async () => {
     const { tokens, old, rows, restart } = await host();
     const next = await tokens.rotate('ci', { overlapMs: H });
     tokens.check(bearerOf(old));
@@ -88,7 +87,7 @@ describe('rotation', () => {
     expect([...rows.keys()]).toEqual([next.id]);
     expect(tokens.export().map(([id]) => id)).toEqual([next.id]);
     expect(tokens.list()).toMatchObject([{ id: next.id }]);
-    // An older release revokes the token.
+    // A revocation is interrupted after its first write.
     rows.delete(next.id);
     expect(accepted(await restart(), old, next)).toEqual([false, false]);
   });

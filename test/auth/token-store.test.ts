@@ -10,30 +10,18 @@ import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/w
 const READ = [{ scope: 'read' }] as const;
 const DAY = 86_400_000;
 
-async function open(
-  rows = new Map<string, Uint8Array>(),
-  clock = testClock(),
-  decryptRows = new Map<string, Uint8Array>(),
-) {
+async function open(rows = new Map<string, Uint8Array>(), clock = testClock()) {
   const kv = memoryKeyValue(rows);
   const tokens = await TokenStore.open({
     kv,
-    decryptKv: memoryKeyValue(decryptRows),
     suspendedKv: memoryKeyValue(),
     rotatedKv: memoryKeyValue(),
     clock,
     random: testRandom('tokens'),
     log: quietLogger,
   });
-  return { book: tokens, clock, rows, decryptRows };
+  return { book: tokens, clock, rows };
 }
-
-it('stores a token with the scope replace where older releases do not read it', async () => {
-  const { book, rows, decryptRows } = await open();
-  await book.create({ name: 'alice', may: [{ scope: 'replace' }], ttlMs: DAY });
-  await book.stop();
-  expect([rows.size, decryptRows.size]).toEqual([0, 1]);
-});
 
 describe('a revocation', () => {
   it('that could not be saved disables the token, and can be repeated', async () => {
@@ -68,7 +56,6 @@ describe('a revocation', () => {
     const book = await TokenStore.open({
       ...{
         kv: { ...kv, put },
-        decryptKv: memoryKeyValue(),
         suspendedKv: memoryKeyValue(),
         rotatedKv: memoryKeyValue(),
       },
@@ -88,16 +75,15 @@ describe('tokens that may decrypt', () => {
     { scope: 'decrypt', key: 'ab'.repeat(32) as KeyId, name: 'vault' },
   ] as const;
 
-  it('are stored apart from the tokens that older releases read', async () => {
-    const { book, clock, rows, decryptRows } = await open();
+  it('keep their scopes after a restart, until they are revoked', async () => {
+    const { book, clock, rows } = await open();
     const made = await book.create({ name: 'unseal', may, ttlMs: DAY });
     book.check(bearerOf(made));
     await book.stop();
-    expect([rows.size, decryptRows.size]).toEqual([0, 1]);
-    const { book: reopened } = await open(rows, clock, decryptRows);
+    const { book: reopened } = await open(rows, clock);
     expect(reopened.check(bearerOf(made))?.may).toEqual(may);
     await reopened.revoke('unseal');
-    expect(decryptRows.size).toBe(0);
+    expect(rows.size).toBe(0);
   });
 
   it('cause a warning 14 days before they expire, if they have been used', async () => {
@@ -168,7 +154,6 @@ describe('tokens', () => {
     const kv = memoryKeyValue();
     const deps = {
       kv,
-      decryptKv: memoryKeyValue(),
       suspendedKv: memoryKeyValue(),
       rotatedKv: memoryKeyValue(),
       clock: testClock(),
@@ -226,7 +211,6 @@ it('a revocation takes effect while an earlier change waits for the disk', async
       put: (...args) => disk.ready.then(() => kv.put(...args)),
       batch: (...args) => disk.ready.then(() => kv.batch(...args)),
     },
-    decryptKv: memoryKeyValue(),
     suspendedKv: memoryKeyValue(),
     rotatedKv: memoryKeyValue(),
     clock: testClock(),

@@ -44,7 +44,6 @@ afterEach(() => rm(home, { recursive: true }));
 const openTokens = (store: KeyValue, suspendedKv = store.sub(SUSPENDED_TOKENS)) =>
   TokenStore.open({
     kv: store.sub('tokens'),
-    decryptKv: store.sub('decrypt-tokens'),
     suspendedKv,
     rotatedKv: store.sub('rotated-tokens'),
     clock: testClock(Date.now()),

@@ -22,11 +22,10 @@ const held = async (journal: Journal): Promise<readonly string[]> => {
 const settled = (journal: Journal): Promise<void> =>
   vi.waitFor(async () => expect(await held(journal)).toHaveLength(3));
 
-it('keeps the newest results, including those left by an earlier version', async () => {
+it('keeps the newest results, also across a restart', async () => {
   const [disk, order] = [memoryKeyValue(), memoryKeyValue()];
-  const earlier = open(disk);
-  for (const name of ['a', 'b', 'c', 'd']) await earlier.write(keyOf(name), value);
   const journal = open(disk, { results: { order, limit: 3 } });
+  for (const name of ['a', 'b', 'c', 'd']) await journal.write(keyOf(name), value);
   await settled(journal);
   await journal.write(keyOf('e'), value);
   await journal.write(keyOf('f'), value);

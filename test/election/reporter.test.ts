@@ -75,7 +75,6 @@ beforeEach(async () => {
   const store = memoryKeyValue(disk);
   history = await TermHistory.open({
     store: store.sub('history'),
-    reported: store.sub('triggers'),
     clock,
     log: quietLogger,
   });

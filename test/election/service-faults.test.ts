@@ -134,7 +134,7 @@ it('lets a non-voter with a corrupted term return to the term of the leader', as
   await lab.start(3);
   const leader = await lab.leader();
   const store = (inner: KeyValue): KeyValue => {
-    void inner.put('hard', encode({ v: 1, term: 1_000, votedFor: null, accepted: null }));
+    void inner.put('hard', encode({ v: 2, term: 1_000, votedFor: null, accepted: null }));
     return inner;
   };
   const observer = await lab.make(dov, { store });

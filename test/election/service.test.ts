@@ -4,8 +4,8 @@ import { millis, type PeerId, type Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { LEADER_TOPICS, leaderWire } from '../../src/election/leader-wire.ts';
+import { TERM_MARGIN } from '../../src/election/legacy.ts';
 import { verifyLeaderCertificate } from '../../src/election/record/certificate.ts';
-import { TERM_MARGIN } from '../../src/election/store.ts';
 import { ELECTION_TOPIC, encodeMessage } from '../../src/election/wire.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import { fay, gus, hal, promote } from '../roster/support.ts';
@@ -127,7 +127,7 @@ describe('an election', () => {
 
   it('succeeds after an older version stored an impossibly high term', async () => {
     const corrupted = (store: KeyValue): KeyValue => {
-      const hard = { v: 1, term: Number.MAX_SAFE_INTEGER, votedFor: null, accepted: null };
+      const hard = { v: 2, term: Number.MAX_SAFE_INTEGER, votedFor: null, accepted: null };
       void store.put('hard', encode(hard));
       return store;
     };
@@ -141,7 +141,7 @@ describe('an election', () => {
   it('in a much higher term is accepted with its certificate', async () => {
     const far = 2 ** 40;
     const ahead = (store: KeyValue): KeyValue => {
-      void store.put('hard', encode({ v: 1, term: far, votedFor: null, accepted: null }));
+      void store.put('hard', encode({ v: 2, term: far, votedFor: null, accepted: null }));
       return store;
     };
     lab = new ElectionLab(3);

@@ -5,14 +5,9 @@ import { encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { TermHistory } from '../../src/election/history.ts';
+import { TERM_MARGIN, withoutImpossibleTerm } from '../../src/election/legacy.ts';
 import type { HardState } from '../../src/election/machine/types.ts';
-import {
-  INITIAL_HARD_STATE,
-  loadHardState,
-  saveHardState,
-  TERM_MARGIN,
-  withoutImpossibleTerm,
-} from '../../src/election/store.ts';
+import { INITIAL_HARD_STATE, loadHardState, saveHardState } from '../../src/election/store.ts';
 import { TermFence } from '../../src/election/term-fence.ts';
 import { storeWithPowerCut } from '../sim/disk.ts';
 import { memoryKeyValue, quietLogger, testClock, testSigner } from '../support/world.ts';
@@ -67,15 +62,15 @@ describe('the stored election state', () => {
   });
 
   it('prevents startup if it is corrupted, so that the node cannot vote twice', async () => {
-    const bytes = encode({ v: 1, term: 4, votedFor: ada, accepted: null });
+    const bytes = encode({ v: 2, term: 4, votedFor: ada, accepted: null });
     const flipped = new Uint8Array(bytes);
     flipped[0] = 0xff;
     for (const damaged of [
       flipped,
       bytes.subarray(0, -1),
       new Uint8Array(),
-      encode({ v: 1, term: 4, votedFor: ada }),
-      encode({ v: 1, term: -4, votedFor: ada, accepted: null }),
+      encode({ v: 2, term: 4, votedFor: ada }),
+      encode({ v: 2, term: -4, votedFor: ada, accepted: null }),
     ]) {
       const store = memoryKeyValue(new Map([['hard', damaged]]));
       await expect(loadHardState(store)).rejects.toMatchObject({
@@ -86,7 +81,7 @@ describe('the stored election state', () => {
   });
 
   it('is not changed if it is from a newer version', async () => {
-    const store = memoryKeyValue(new Map([['hard', encode({ v: 2, terms: [] })]]));
+    const store = memoryKeyValue(new Map([['hard', encode({ v: 3, terms: [] })]]));
     await expect(loadHardState(store)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
   });
 });
@@ -204,35 +199,20 @@ describe('the term fence', () => {
 });
 
 describe('the term history', () => {
-  const open = (
-    map: Map<string, Uint8Array>,
-    clock = testClock(1_000),
-    reported: Map<string, Uint8Array> = new Map(),
-  ) =>
-    TermHistory.open({
-      store: memoryKeyValue(map),
-      reported: memoryKeyValue(reported),
-      clock,
-      log: quietLogger,
-    });
+  const open = (map: Map<string, Uint8Array>, clock = testClock(1_000)) =>
+    TermHistory.open({ store: memoryKeyValue(map), clock, log: quietLogger });
 
-  it('stores reported triggers separately, so that older versions can read the records', async () => {
-    const [map, reported] = [new Map<string, Uint8Array>(), new Map<string, Uint8Array>()];
-    const history = await open(map, testClock(1_000), reported);
+  it("keeps the trigger that a term's own leader reported", async () => {
+    const map = new Map<string, Uint8Array>();
+    const history = await open(map);
     history.begin({ leader: ben, term: term(3) }, 'start');
-    await history.flush();
-    const row = [...map.values()];
     history.setReportedTrigger({ leader: ada, term: term(3) }, 'manual');
     history.setReportedTrigger({ leader: ben, term: term(3) }, 'closed');
     history.end();
     history.begin({ leader: ben, term: term(3) }, 'start');
     await history.flush();
-    expect([...map.values()]).toEqual(row);
-    const again = await open(map, testClock(1_000), reported);
+    const again = await open(map);
     expect(again.records).toMatchObject([{ trigger: 'start', reported: 'closed' }]);
-    for (let n = 4; n <= 300; n++) again.begin({ leader: ada, term: term(n) }, 'timeout');
-    await again.flush();
-    expect(reported.size).toBe(0);
   });
 
   it('lists leaders with times and reasons, newest first, also after a restart', async () => {
@@ -294,7 +274,6 @@ describe('the term history', () => {
     };
     const history = await TermHistory.open({
       store: failing,
-      reported: memoryKeyValue(),
       clock: testClock(),
       log: logger,
     });

@@ -17,7 +17,6 @@ async function fixture() {
   const tokens = await TokenStore.open({
     ...env,
     kv: tokenKv,
-    decryptKv: memoryKeyValue(),
     suspendedKv: memoryKeyValue(),
     rotatedKv: memoryKeyValue(),
   });

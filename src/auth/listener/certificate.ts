@@ -103,7 +103,7 @@ const IS_CA = der(TAG.sequence, der(TAG.boolean, Uint8Array.of(0xff)));
 export const authorityCertificate = (key: KeyObject): string =>
   signCertificate(key, {
     subject: issuerOf(key),
-    // The key ID itself is the serial of the certificate from 0.5, which expires in 2049.
+    // Not the key ID itself: clients may hold a certificate with that serial, and it must be unique.
     serial: serialFrom(sha256(keyIdOf(key))),
     ...CA_VALIDITY,
     extensions: [

@@ -60,10 +60,9 @@ async function dropUndecodable(
 
 async function suspendTokens(root: KeyValue): Promise<string[]> {
   const suspended = root.sub(SUSPENDED_TOKENS);
-  for (const active of [root.sub('tokens'), root.sub('decrypt-tokens')]) {
-    for await (const [id, token] of active.entries()) await suspended.put(id, token);
-    await clear(active);
-  }
+  const active = root.sub('tokens');
+  for await (const [id, token] of active.entries()) await suspended.put(id, token);
+  await clear(active);
   await dropUndecodable(suspended, '', decodeToken);
   const tokens = await count(suspended);
   if (tokens === 0) return [];

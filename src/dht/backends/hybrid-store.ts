@@ -13,9 +13,6 @@
  * Anti-entropy is suspended while the breaker is open. When the breaker closes, anti-entropy
  * resumes with the records that are below quorum. An acknowledgement never counts a replica that
  * was not read back.
- *
- * Release 0.1 stored pending and failed writes in the database namespace `hybrid`. That data is
- * ignored, because the journal contains the same records.
  * @module
  */
 import { FallbackState, type HybridCounts, RequestCounts } from '../../base/backend-meter.ts';

@@ -23,10 +23,7 @@ export interface OwnContent {
   /** The CID of the block list. */
   readonly root: string;
   readonly size: number;
-  /**
-   * When the content was stored, as wall clock in ms, or undefined if unknown. For content stored
-   * by an older release, this is the time of the upgrade.
-   */
+  /** When the content was stored, as wall clock in ms, or undefined if unknown. */
   readonly at: number | undefined;
   /** The members that had it at the last check, including this node. */
   readonly holders: readonly PeerId[];
@@ -43,14 +40,9 @@ export interface OwnContentsDeps {
   readonly ledger: Pick<ReplicaLedger, 'get'>;
   readonly client: BlockClient;
   readonly clock: Clock;
-  /**
-   * Whether this node stored content for which it has no keep statement. The first release signed
-   * no statements.
-   */
-  readonly wasStoredHere: (root: string) => Promise<boolean>;
 }
 
-/** Call `signLegacyStatements` first. */
+/** Call `signMissingStatements` first. */
 export class OwnContents {
   readonly #replication: number;
   readonly #deps: OwnContentsDeps;
@@ -62,17 +54,15 @@ export class OwnContents {
   }
 
   /**
-   * Signs the missing keep statements for content stored by the first release, and for restored
-   * content of which the saving host had no replica.
+   * Signs a keep statement for each own pin that lacks one, such as restored content of which the
+   * saving host had no replica.
    * @throws DISK_FAILED.
    */
-  async signLegacyStatements(): Promise<void> {
-    const { self, store, statements, wasStoredHere } = this.#deps;
+  async signMissingStatements(): Promise<void> {
+    const { self, store, statements } = this.#deps;
     for (const { root, owner } of store.pins()) {
-      const known = statements.about(root);
-      if (known.some(({ by }) => by === self)) continue;
-      const isOwn = owner === self || (known.length === 0 && (await wasStoredHere(root)));
-      if (isOwn) await statements.addMissing(root);
+      if (owner === self && !statements.about(root).some(({ by }) => by === self))
+        await statements.addMissing(root);
     }
   }
 

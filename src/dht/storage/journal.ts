@@ -41,8 +41,6 @@ export interface JournalDeps {
 const CHECK_KEY = '~check';
 /** Maximum number of bytes queued for writing. Further writes are rejected. */
 const MAX_WAITING_BYTES = 64 * 1_048_576;
-/** Batch size for building the eviction order from an older release's records. */
-const GROUP = 256;
 
 /** Writes to the same key are serialized. Writes to different keys run concurrently. */
 export class Journal {
@@ -63,7 +61,7 @@ export class Journal {
   constructor(deps: JournalDeps) {
     this.#deps = deps;
     this.#listeners = new Listeners(deps.log);
-    this.#order = deps.results && this.#openOrder(deps.results);
+    this.#order = deps.results && EvictionOrder.open(deps.results.order, deps.results.limit);
     // Every write of an evictable record awaits this promise and logs its error.
     this.#order?.catch(() => {});
   }
@@ -101,7 +99,7 @@ export class Journal {
     return this.#valid(key, await disk.get(nameOf(rules.of(key))));
   }
 
-  /** Yields the keys of all records in namespaces that this release knows. */
+  /** Yields the keys of all records in known namespaces. */
   async *keys(): AsyncGenerator<Uint8Array> {
     for await (const [key] of this.entries()) yield key;
   }
@@ -211,33 +209,13 @@ export class Journal {
   #addResult(name: string): void {
     const { results } = this.#deps;
     // If the order could not be opened, try again.
-    this.#order = results && this.#order?.catch(() => this.#openOrder(results));
+    this.#order =
+      results && this.#order?.catch(() => EvictionOrder.open(results.order, results.limit));
     this.#order
       ?.then((order) => this.#append(order, name))
       .catch((err: unknown) =>
         this.#deps.log.warn({ err, hint: CHECK_DISK }, 'failed to delete an old record'),
       );
-  }
-
-  /**
-   * Opens the eviction order. If it is new, adds the evictable records that an older release wrote,
-   * in arbitrary order.
-   */
-  async #openOrder({ order: kv, limit }: NonNullable<JournalDeps['results']>) {
-    const order = await EvictionOrder.open(kv, limit);
-    if (!order.isNew) return order;
-    let group: string[] = [];
-    const append = async (): Promise<void> => {
-      await Promise.all(group.map((name) => this.#append(order, name)));
-      group = [];
-    };
-    for await (const key of this.keys()) {
-      const rule = this.#deps.rules.of(key);
-      if (rule.namespace.isEvictable === true) group.push(nameOf(rule));
-      if (group.length >= GROUP) await append();
-    }
-    await append();
-    return order;
   }
 
   async #append(order: EvictionOrder, name: string): Promise<void> {

@@ -20,8 +20,8 @@ import { leafHash, merkleRoot } from './merkle.ts';
 import { type Job, type JobTable, jobSchema } from './types.ts';
 
 /**
- * Increase this if older releases would misread a snapshot. A new field needs no increase, because
- * older releases ignore unknown fields.
+ * Increase this if the meaning of a field changes. A new field needs no increase, because readers
+ * ignore unknown fields.
  */
 const SNAPSHOT_SCHEMA = 1;
 

@@ -30,7 +30,7 @@ export const isAboveCeiling = (term: Term, rosterTerm: Term, wallMs: number): bo
 
 /**
  * Whether a node's own term is so high that it needs a rollback of the roster. A sole voter can put
- * such a term into an entry, and release 0.5 also adopted it from a certificate.
+ * such a term into an entry.
  */
 export const isExhaustedTerm = (term: Term, wallMs: number): boolean =>
   term > ceilingAt(wallMs + EXHAUSTED_MS);

@@ -50,7 +50,6 @@ export interface VersionStorage {
 /**
  * @param kv a namespace that nothing else uses.
  * @param node the namespace of the rows that describe this host.
- * @param boot the number of this run.
  * @throws DISK_FAILED; BAD_MESSAGE if the data is corrupt.
  */
 export async function openVersionStorage(
@@ -59,7 +58,6 @@ export async function openVersionStorage(
   roster: RosterService,
   random: Random,
   settings: LiveSettings,
-  boot: number,
   clock: Clock,
   reserve: DiskReserve,
 ): Promise<VersionStorage> {
@@ -85,7 +83,7 @@ export async function openVersionStorage(
       roster.view.statusOf(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
   });
   const wantList = await WantList.open({ kv, store, contents });
-  const purges = await Purges.open({ kv, store, contents, nextTurn, boot });
+  const purges = await Purges.open({ kv, store, contents, nextTurn });
   const ballots = await BallotStore.open(kv, clock.now());
   const epoch = roster.status === 'member' ? roster.view.epoch : 0;
   const syncState = await SyncState.open(node, epoch);

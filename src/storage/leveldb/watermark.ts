@@ -4,7 +4,7 @@
  *
  * The mark is written only after the log has been synced, so it needs no fsync of its own: an old,
  * missing or unreadable mark merely proves less. For the same reason, a failure to write it is
- * ignored. A release that does not know the file starts a new log, which makes the mark obsolete.
+ * ignored. A program that does not know the file starts a new log, which makes the mark obsolete.
  *
  * LevelDB's sequence number would not serve. Failed writes leave gaps in it, and the manifest
  * records numbers whose rows are still only in the log.

@@ -17,7 +17,11 @@
  * @module
  */
 import type { KeyValue } from '../../base/ports.ts';
+import { migrateDht } from './dht.ts';
+import { migrateElection } from './election.ts';
 import { foldKeyRows } from './key-rows.ts';
+import { migrateTokens } from './tokens.ts';
+import { migrateVersions } from './versions.ts';
 
 /** @param root the whole store, with the changes of earlier steps. Nothing is committed yet. */
 export type Step = (root: KeyValue) => Promise<void>;
@@ -38,6 +42,10 @@ export const MIGRATIONS: readonly Migration[] = [
     to: 6,
     steps: [
       // One step on each line.
+      migrateElection,
+      migrateTokens,
+      migrateDht,
+      migrateVersions,
       foldKeyRows,
     ],
   },

@@ -123,19 +123,17 @@ it('does linear work for many concurrent markers, and purges all their ancestors
   expect(purged.length).toBeLessThan(17 * count);
 });
 
-it('erases again after a run of release 0.3, but not after a plain restart', async () => {
+it('erases a content once, and not again after a restart', async () => {
   const lan = new TestLan();
   const a = await lan.add('a');
   const pin = (await putText(a, 'secret')).version.pin!;
   await purge(lan, a);
-  const erasures: number[] = [];
-  for (const boot of [1, 2, 3, 5, 6]) {
-    const purges = await Purges.open({ ...a, nextTurn: async () => {}, boot });
+  for (const isErased of [false, true]) {
+    const purges = await Purges.open({ ...a, nextTurn: async () => {} });
     await purges.settle();
-    if (!purges.isErased(pin)) erasures.push(boot);
+    expect(purges.isErased(pin)).toBe(isErased);
     await purges.markErased(purges.unerased);
   }
-  expect(erasures).toEqual([1, 5]);
 });
 
 it('leaves a valid time for a new write, whatever time a member has signed', async () => {

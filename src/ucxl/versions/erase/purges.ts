@@ -22,7 +22,6 @@
  * | `z/p/<pin>` | a revoked content |
  * | `z/t/<pin>` | empty; the content must be checked, and erased if it is revoked |
  * | `z/r/<pin>/<offset>` | empty; a version references the content |
- * | `z/b` | the number of the last run that refused the revoked contents |
  * | `z/r` | the offset of the first version not yet in that index, which is built on demand |
  * @module
  */
@@ -50,8 +49,6 @@ export interface PurgesDeps {
   readonly contents: Pick<ContentStore, 'refuse'>;
   /** Yields to the event loop. */
   readonly nextTurn: () => Promise<void>;
-  /** The daemon's run counter, which every release increments. */
-  readonly boot?: number;
 }
 
 /** A content that is waiting for erasure. A new request for the same pin is a new object. */
@@ -83,7 +80,6 @@ const keys = {
   todo: (pin: string) => `z/t/${pin}`,
   references: (pin: string) => `z/r/${pin}/`,
   indexCursor: 'z/r',
-  boot: 'z/b',
 } as const;
 const EMPTY = new Uint8Array();
 /** Versions or rows per database batch. */
@@ -131,26 +127,10 @@ export class Purges {
       this.#addresses.set(name(key), undefined);
     for await (const [key, row] of kv.entries(keys.revoked('')))
       this.#revoked.set(name(key), decode('revoked content row', revocationRow, row, 128));
-    await this.#resumeAfterDowngrade();
     for await (const [key] of kv.entries(keys.todo(''))) this.#unchecked.add(name(key));
     this.#next = await this.#cursor(keys.cursor);
     this.#stored = this.#next;
     this.#hasScanned = this.isSettled;
-  }
-
-  /** Release 0.3 accepts revoked contents, so they are all erased again if it has run since. */
-  async #resumeAfterDowngrade(): Promise<void> {
-    const { kv, boot } = this.#deps;
-    if (boot === undefined || this.#revoked.size === 0) return;
-    const row = await kv.get(keys.boot);
-    const hasGap = row === undefined || readNumber(row) !== boot - 1;
-    const pins = hasGap ? [...this.#revoked.keys()] : [];
-    await kv.batch([...pins.map((pin) => put(keys.todo(pin))), ...this.#bootRows()]);
-  }
-
-  #bootRows(): readonly KeyValueOp[] {
-    const { boot } = this.#deps;
-    return boot === undefined ? [] : [put(keys.boot, encode(boot))];
   }
 
   async #cursor(key: string): Promise<number> {
@@ -293,7 +273,6 @@ export class Purges {
         ? [keys.revoked(pin), keys.todo(pin)].map((key) => ({ type: 'del', key }))
         : [put(keys.revoked(pin), encode(revocation)), put(keys.todo(pin))],
     );
-    if (results.some(({ revocation }) => revocation !== undefined)) rows.push(...this.#bootRows());
     await this.#deps.kv.batch(rows);
     for (const { pin, revocation } of results) {
       if (revocation === undefined) {

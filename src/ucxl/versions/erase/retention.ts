@@ -18,7 +18,7 @@
  * | key | value |
  * | --- | --- |
  * | `n/<pin>/<offset>` | the time of a version that references the content |
- * | `x/<time>/<pin>` | a candidate for pruning; the value is the author, if known |
+ * | `x/<time>/<pin>` | a candidate for pruning; the value is the author |
  * | `x` | the first offset not yet scanned, and the `versions` setting used so far |
  * @module
  */
@@ -224,8 +224,7 @@ export class VersionRetention {
       if (key === after) continue;
       if (key >= young) {
         if (except.size === 0) break;
-        // Rows written by earlier releases have no author.
-        if (row.length > 0 && !except.has(Buffer.from(row).toString() as PeerId)) continue;
+        if (!except.has(Buffer.from(row).toString() as PeerId)) continue;
       }
       candidates.push(key);
       if (candidates.length === BATCH_SIZE) break;
