@@ -30,7 +30,7 @@ import { createEntry } from '../../mpc/keys/key-entry.ts';
 import { openRetirement } from '../../mpc/legacy/retirement.ts';
 import { readRow } from './rows.ts';
 
-const bytes = field.bytesUpTo(2 * LIMITS.recordBytes);
+const bytes: z.ZodType<Uint8Array> = field.bytesUpTo(2 * LIMITS.recordBytes);
 const copySchema = z.strictObject({
   v: z.literal(1),
   certificate: bytes,
