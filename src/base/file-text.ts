@@ -27,11 +27,7 @@ export function decodeText(bytes: Uint8Array): string | undefined {
  * @param name names the file in the error.
  * @throws `code`.
  */
-export function fileText(
-  bytes: Uint8Array,
-  name = 'the file',
-  code: ErrorCode = 'BAD_USAGE',
-): string {
+export function fileText(bytes: Uint8Array, name: string, code: ErrorCode = 'BAD_USAGE'): string {
   const text = decodeText(bytes);
   if (text !== undefined) return text;
   throw new BzzzError(code, `${name} is not UTF-8 text`, {

@@ -1,7 +1,8 @@
-/** Tests lenient parsing of settings, as people type them and as editors save them. */
+/** Tests the parsing of settings, as people type them and as editors save them. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SETTINGS, type SettingKey } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
@@ -25,7 +26,6 @@ it.each<readonly [SettingKey, string, unknown]>([
   ['cacheTtl', '"90s"', 90_000],
   ['logLevel', 'warning', 'warn'],
   ['mdnsEnabled', '"false"', false],
-  ['mdnsEnabled', '\u201cno\u201d', false],
   ['mdnsEnabled', 'OFF', false],
   ['listen', '127.0.0.1:4751', ['/ip4/127.0.0.1/tcp/4751']],
   ['listen', '[::1]:4751, localhost:0', ['/ip6/::1/tcp/4751', '/ip4/127.0.0.1/tcp/0']],
@@ -45,6 +45,7 @@ it.each<readonly [SettingKey, string]>([
   ['cacheTtl', '30s 1m'],
   ['cacheTtl', '1m 1m'],
   ['cacheTtl', '1,500'],
+  ['mdnsEnabled', '\u201cno\u201d'],
   ['listen', 'cellar.lan:4750'],
   ['listen', '0.0.0.0:99999'],
   ['announceAddrs', ':4750'],
@@ -69,21 +70,34 @@ describe('a configuration file is read', () => {
     ['in UTF-8', TEXT],
     ['with a byte order mark', `\ufeff${TEXT}`],
     ['in UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
-    ['in UTF-16 without a byte order mark', Buffer.from(TEXT, 'utf16le')],
     ['in big-endian UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16()],
-    ['in Latin-1', Buffer.from(TEXT, 'latin1')],
     ['with CR LF', TEXT.replaceAll('\n', '\r\n')],
-    ['with CR', TEXT.replaceAll('\n', '\r')],
-    ['with tabs', TEXT.replaceAll('  ', '\t')],
-    ['with non-breaking spaces', TEXT.replaceAll(': ', ':\u00a0')],
-    ['inside a Markdown code fence', `\`\`\`yaml\n${TEXT}\`\`\`\n`],
+    ['with empty sections', `${TEXT}audit:\n#  capacity: 1GiB\nbzzz:\n`],
   ])('%s', async (_how, content) => {
     const { logLevel, keyPassphraseFile } = await read(content);
     expect([logLevel, keyPassphraseFile]).toEqual(['warn', `${home}/pass`]);
   });
 
-  it('unless it mixes tabs and spaces, in which case the error names the line', async () => {
-    const mixed = 'dht:\n  fallback:\n\tenabled: true\n';
-    await expect(read(mixed)).rejects.toThrow(/c\.yaml: line 3 is indented with a tab/);
-  });
+  it.each<readonly [string, string | Uint8Array, string]>([
+    ['Latin-1', Buffer.from(TEXT, 'latin1'), 'is not UTF-8 text'],
+    ['UTF-16 without a byte order mark', Buffer.from('log:\n', 'utf16le'), 'is not UTF-8 text'],
+    ['CR alone', TEXT.replaceAll('\n', '\r'), 'line 1: a line ends with CR alone'],
+    ['tabs', TEXT.replaceAll('  ', '\t'), 'line 3: Tabs are not allowed'],
+    ['a no-break space', TEXT.replaceAll(': ', ':\u00a0'), 'line 3: replace the no-break'],
+    ['a Markdown code fence', `\`\`\`yaml\n${TEXT}\`\`\`\n`, 'line 1: '],
+    ['a tag', 'notify.url: !hunter2', 'line 1: a value that starts with !'],
+    ['an alias', 'notify.url: *hunter2', 'a YAML alias'],
+    ['a block header', 'notify.url: |hunter2', 'line 1: unexpected text'],
+    ['an escape', 'notify.url: "\\Uhunter2x"', 'line 1: invalid escape'],
+    ['a stray value', 'notify.url: "a" hunter2', 'line 1: unexpected text'],
+    ['a value in a key', '{notify.url:hunter2}', 'notify.url:...: unknown setting'],
+  ])(
+    'unless it has %s, which the error names without quoting a value',
+    async (_, content, cause) => {
+      const text = inspect(await read(content).catch((thrown: unknown) => thrown));
+      expect(text).toContain('c.yaml');
+      expect(text).toContain(cause);
+      expect(text).not.toContain('hunter2');
+    },
+  );
 });

@@ -261,7 +261,7 @@ describe('typed data', () => {
   it.each([
     ['"final":true', '"final":false', 'does not match the hash of its message'],
     ['"chainId":1', '"chainId":2', 'does not match the hash of its domain'],
-    ['"final":true', '\n"final":true,', 'invalid JSON at line 2, column 14'],
+    ['"final":true', '\n"final":true,', 'invalid JSON: line 2, column 14'],
     ['"final":true', '"final":"false"', 'message.final is not a valid bool'],
     ['"agents":[]', '"agents":[],"name":""', 'duplicate JSON member message.to[0].name'],
     ['"agents":[]', '"agents":[],"\\u001b":1', 'message.to[0]."\\u001b" is not in its type'],

@@ -269,9 +269,10 @@ it.each<[string, (text: string) => Buffer]>([
   ['UTF-8', (lines) => Buffer.from(lines)],
   ['UTF-8 with a BOM and CRLF', (lines) => Buffer.from(`\ufeff${lines.replaceAll('\n', '\r\n')}`)],
   ['UTF-16LE', (lines) => Buffer.from(`\ufeff${lines}`, 'utf16le')],
-  ['UTF-16BE without a BOM', (lines) => Buffer.from(lines, 'utf16le').swap16()],
-  ['Windows-1252', (lines) => Buffer.from(lines, 'latin1')],
+  ['UTF-16BE', (lines) => Buffer.from(`\ufeff${lines}`, 'utf16le').swap16()],
 ])('edited text stays %s', (_, save) => {
   const saved = save('café\n');
-  expect(Buffer.from(fileBytes(`${fileText(saved)}thé\n`, saved))).toEqual(save('café\nthé\n'));
+  expect(Buffer.from(fileBytes(`${fileText(saved, 'F')}thé\n`, saved))).toEqual(
+    save('café\nthé\n'),
+  );
 });

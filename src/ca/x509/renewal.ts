@@ -5,6 +5,7 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { decodeText, fileBytes } from '../../base/file-text.ts';
 import { armourText, base64Lines, fromBase64, readArmour } from '../../formats/files/armour.ts';
 import { EXTENSION } from '../../formats/x509-ids.ts';
 import { type Certificate, serialText } from '../../formats/x509-parts.ts';
@@ -90,7 +91,7 @@ const PEM_BLOCK = /-----BEGIN (?:X509 )?CERTIFICATE-----[^-]*-----END (?:X509 )?
 
 /**
  * Returns a function that replaces the certificate in a file, along with any intermediates that have
- * been renewed. The file keeps its format, its line endings and all other content.
+ * been renewed. The file keeps its encoding and all other content.
  * @throws BAD_USAGE if the file's format cannot be updated.
  */
 export function fileUpdater(
@@ -103,9 +104,11 @@ export function fileUpdater(
   const size = leaf.encoded.length;
   if (isLeaf(file.subarray(0, size)))
     return (renewed) => Buffer.concat([renewed, file.subarray(size)]);
-  const text = armourText(file);
+  // Text around the blocks may be in any encoding, and then keeps its bytes.
+  const decoded = decodeText(file);
+  const text = decoded ?? armourText(file);
   const saved = (edited: string): Uint8Array =>
-    Buffer.from(text.includes('\r\n') ? edited.replaceAll(/\r?\n/g, '\r\n') : edited, 'latin1');
+    decoded === undefined ? Buffer.from(edited, 'latin1') : fileBytes(edited, file);
   if (isLeaf(fromBase64(text))) return (renewed) => saved(base64Lines(renewed, 64));
   const contentOf = (block: string) => readArmour(block).blocks[0]?.bytes;
   if (!text.match(PEM_BLOCK)?.map(contentOf).some(isLeaf)) {

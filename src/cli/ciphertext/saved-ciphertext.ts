@@ -54,7 +54,7 @@ function readFields(text: string): Fields {
     });
   } catch {
     // Not JSON, so it is a table or the ciphertext alone.
-    found.push(text.match(/(?<=^ciphertext) +\S+/gm)?.join('') ?? text);
+    found.push(text.match(/(?<=\bciphertext) +\S+/g)?.join('') ?? text);
   }
   const digits = found.flatMap((value) => withoutSpace(value).split(/vault:v\d+:/));
   const values = [...new Set(digits)].filter((one) => one !== '');

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { stateFolder } from '../../base/home-shell.ts';
-import { pastedTokens } from '../../base/pasted-tokens.ts';
+import { tokenWords } from '../../base/token-text.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import { ANY_HOST } from '../retry-policy.ts';
@@ -34,7 +34,7 @@ function outboxStore(named: string | undefined): WriteStore {
 export function connectCluster(options: ConnectOptions, { isSticky = false } = {}): ClusterClient {
   const { endpoints = [], backend, outbox, onTokenWarning } = options;
   // Joining keeps an empty or ambiguous text invalid.
-  const tokens = (options.tokens ?? []).map((text) => pastedTokens(text).join(' '));
+  const tokens = (options.tokens ?? []).map((text) => tokenWords(text).join(' '));
   const closed = new AbortController();
   const platform = { clock: hostClock, idleClock, random: hostRandom, closed, isSticky };
   if (backend === 'mock') {

@@ -27,7 +27,7 @@ const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
   unchanged: (text) => Buffer.from(text),
   'with a BOM and CRLF': (text) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}\r\n`),
   'in UTF-16': (text) => Buffer.from(`\ufeff${text}`, 'utf16le'),
-  'quoted in an email': (text) => Buffer.from(`\n${text}\n`.replaceAll(/^/gm, '> ')),
+  indented: (text) => Buffer.from(`\n${text}\n`.replaceAll(/^/gm, '  ')),
 };
 
 async function ageFile(size: number) {
@@ -132,7 +132,7 @@ describe('an age file', () => {
     await expect(open(later)).rejects.toThrow('x.age is an age file of version v2');
   });
 
-  it('opens after a mail program has rewrapped its armor, as in earlier releases', async () => {
+  it('opens after a mail program has rewrapped its armor', async () => {
     const { file, open } = await ageFile(2);
     const text = armor.encode(file);
     for (const edited of [
@@ -164,7 +164,6 @@ describe('a saved ciphertext', () => {
     ['a JSON string', JSON.stringify(ciphertext).replaceAll('/', '\\/')],
     ['a transit response', JSON.stringify({ data: { ciphertext } }, null, 2)],
     ["Vault's table", `Key  Value\n---  -----\nciphertext  ${ciphertext}\nkey_version  1\n`],
-    ['YAML', `sops:\n  enc: ${ciphertext}\n  version: 3\n`],
     ['a native response', JSON.stringify({ ciphertext: base64, label: 'db' })],
     ['base64', base64.replaceAll(/.{76}/g, '$&\n')],
   ])('is read from %s', (_, text) => {
@@ -186,6 +185,7 @@ describe('a saved ciphertext', () => {
     ['not an age file or a ciphertext', 'hello'],
     ['an OpenPGP message', '-----BEGIN PGP MESSAGE-----\n'],
     ['openssl enc', 'Salted__12345678'],
+    ['other text around it', `sops:\n  enc: ${ciphertext}\n  version: 3\n`],
     ['truncated', ciphertext.slice(0, 80)],
     ['2 ciphertexts', `${ciphertext}\nvault:v1:AQID`],
   ])('is rejected with "%s"', (why, text) => {

@@ -17,7 +17,7 @@ import {
 import { caPublicKey, isX509Key, type X509Key } from '../../../ca/x509/templates.ts';
 import type { Target } from '../../../client/certificates/revoker.ts';
 import { DerReader, derInteger, TAG } from '../../../formats/der.ts';
-import { pastedText } from '../../../formats/files/pasted-text.ts';
+import { armourText } from '../../../formats/files/armour.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { ManagedCa } from './managed.ts';
 import { readBytes } from './x509-files.ts';
@@ -184,7 +184,7 @@ export async function readCertificateFile(
   path: string,
 ): Promise<CertificateFile> {
   const bytes = await readBytes(context, path, 'certificate');
-  const lines = pastedText(bytes).matchAll(/-cert-v01@openssh\.com\s+(AAAA[\w+/=]+)/g);
+  const lines = armourText(bytes).matchAll(/-cert-v01@openssh\.com\s+(AAAA[\w+/=]+)/g);
   const ssh = Array.from(lines, ([, base64 = '']) => Buffer.from(base64, 'base64'));
   const encoded = ssh.length > 0 ? ssh : decodeCertificates(bytes, path).map((one) => one.encoded);
   return { path, bytes, encoded };
@@ -223,7 +223,7 @@ function targetsIn({ key, format }: ManagedCa, { path, bytes, encoded }: Certifi
 
 /** Accepts the spellings of `ssh-keygen -L`, of sshd's log and of a KRL specification. */
 function sshSerial(text: string): Serial {
-  const typed = text.replaceAll(/\p{Cf}/gu, '').trim();
+  const typed = text.trim();
   const digits = /^\(?(?:serial[:= ]\s*)?(\d{1,20}|0x[\da-f]{1,16})\)?$/i.exec(typed)?.[1];
   if (digits !== undefined) return String(BigInt(digits));
   throw new BzzzError('BAD_USAGE', `invalid value ${JSON.stringify(text)} for --serial`, {

@@ -70,7 +70,7 @@ async function existingKey(context: Context, path: string, out: string | undefin
   const label = path === '-' ? 'stdin' : path;
   const invalid = (): BzzzError => usage(`${label} must contain exactly one SSH public key`);
   const bytes = await readFileOrStdin(path, context.io.stdin, KEY_FILE_BYTES, invalid);
-  const [publicKey, other] = readSshKeys(fileText(bytes), label);
+  const [publicKey, other] = readSshKeys(fileText(bytes, label), label);
   if (typeof publicKey !== 'object' || other !== undefined) throw invalid();
   const isStream = /^(?:-$|\/dev\/(?:stdin$|fd\/)|\/proc\/)/.test(path);
   const file = out ?? (isStream ? '-' : `${path.replace(/\.pub$/, '')}-cert.pub`);

@@ -15,8 +15,7 @@ import {
   readSigned,
   type SignedCertificate,
 } from '../../../ca/x509/pem.ts';
-import { type Block, readArmour } from '../../../formats/files/armour.ts';
-import { pastedText } from '../../../formats/files/pasted-text.ts';
+import { armourText, type Block, readArmour } from '../../../formats/files/armour.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readFileOrStdin } from '../../terminal/input.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
@@ -106,7 +105,7 @@ async function existingBlocks(path: string): Promise<readonly Block[]> {
   try {
     const info = await stat(path);
     if (!info.isFile() || info.size > MAX_FILE_BYTES) return [];
-    return readArmour(pastedText(await readFile(path))).blocks;
+    return readArmour(armourText(await readFile(path))).blocks;
   } catch {
     return []; // the later write reports any problem with the path
   }

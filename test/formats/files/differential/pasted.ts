@@ -1,4 +1,4 @@
-/** Derives test cases by mangling keys and signatures the way editors, email and web pages do. */
+/** Derives test cases by saving keys and signatures the way editors and shells do. */
 import type { Case, Content } from './case.ts';
 
 const prefixed = (prefix: string) => (text: string) =>
@@ -9,21 +9,16 @@ const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
 const SHAPES: Readonly<Record<string, (text: string) => Content>> = {
   'a byte order mark': (text) => `\ufeff${text}`,
   'CR LF': crlf,
-  'CR only': (text) => text.replaceAll('\n', '\r'),
   'UTF-16': (text) => utf16(`\ufeff${crlf(text)}`),
-  'UTF-16 without a byte order mark': utf16,
   'big-endian UTF-16': (text) => utf16(`\ufeff${text}`).swap16(),
   'no final newline': (text) => text.trimEnd(),
   'blank lines around it': (text) => `\n \n${text}\n\n`,
-  indentation: prefixed('    '),
-  tabs: prefixed('\t'),
-  'no-break spaces': prefixed('\u00a0\u00a0'),
-  'mail quoting': prefixed('> '),
-  'nested mail quoting': (text) => crlf(prefixed('> > ')(text)),
 };
 
 /** Only for detached signatures, because these would also alter an inline signed text. */
 const DETACHED_SHAPES: typeof SHAPES = {
+  indentation: prefixed('    '),
+  tabs: prefixed('\t'),
   'double spacing': (text) => text.replaceAll('\n', '\n\n'),
   'no blank lines': (text) => text.replaceAll('\n\n', '\n'),
   'a code fence': (text) => `# Releases\n\n\`\`\`\n${text}\`\`\`\n`,
