@@ -21,7 +21,7 @@ export const TYPE_HEADER = 'bzzz-media-type';
 export const SIZE_HEADER = 'bzzz-size';
 /** The number of versions that conflict with a download. Absent if there are none. */
 export const CONFLICTS_HEADER = 'bzzz-conflicts';
-/** Confirms a consistent download. Daemons before 0.6 ignore the request for one. */
+/** `true` if a quorum has confirmed a download, and otherwise absent. */
 export const CONSISTENT_HEADER = 'bzzz-consistent';
 /** `true` if a download may be out of date, and otherwise absent. */
 export const STALE_HEADER = 'bzzz-stale';

@@ -1,6 +1,5 @@
 /**
- * The header `X-Bzzz-Key`, which a decryption may have in place of the field `key`. Our clients send
- * it for as long as hosts may run 0.7, which rejects the field.
+ * The header `X-Bzzz-Key`, which a decryption may have in place of the field `key`.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';

@@ -42,7 +42,6 @@ function backendOf({ clock, calls }: AppDeps, c: AgentContext, isAuthenticated: 
   const request = { receivedAt: clock.now(), signal: c.req.raw.signal, isAuthenticated };
   return {
     clock,
-    couldRead: () => false,
     errorHeaders: (error) => errorHeaders(error, undefined),
     async readJson() {
       const bytes = await readBody(c.env.incoming, limit.bytes);

@@ -76,10 +76,9 @@ export function clusterCalls(
   function isServed(): Promise<boolean> {
     probe ??= connector
       .call('GET /v1/whoami', { timeoutMs: Math.min(timeoutMs, QUICK_MS) })
-      // A host on version 0.3 has accepted the token if it reports an unknown route.
       .then(
         () => true,
-        (thrown) => toBzzzError(thrown).code === 'NOT_FOUND',
+        () => false,
       )
       .finally(() =>
         clock.after(PROBE_EVERY_MS, () => {

@@ -17,7 +17,7 @@ export interface Results {
   readonly verify: { readonly valid: boolean };
   readonly readKey: Pick<
     KeyView,
-    'name' | 'keyId' | 'suite' | 'publicKey' | 'transitVersion' | 'createdAt' | 'imported'
+    'name' | 'suite' | 'publicKey' | 'transitVersion' | 'createdAt' | 'imported'
   >;
   readonly lookUpToken: {
     readonly id: string;
@@ -60,8 +60,6 @@ export interface Backend {
   /** Reads the body as JSON, whatever its content type. An empty body is null. */
   readJson(): Promise<unknown>;
   errorHeaders(error: BzzzError): Record<string, string>;
-  /** Whether bzzz 0.3 let this client read the key, and so set the format of its metadata. */
-  couldRead(keyId: string): boolean;
 }
 
 export interface TransitRoute {

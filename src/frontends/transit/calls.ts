@@ -9,11 +9,12 @@ import { BzzzError } from '../../base/errors.ts';
 import { publicPem } from '../../mpc/keys/public-formats.ts';
 import { isDecryptionSuite, isEcdsaSuite } from '../../threshold/suite-names.ts';
 import { signatureToDer } from '../../threshold/suites/ecdsa-encoding.ts';
-import type { Backend, CallName, Results } from './backend.ts';
+import { SHARED_TRANSIT_VERSION } from '../legacy.ts';
+import type { CallName, Results } from './backend.ts';
 import { BODIES, type Fields, fromBase64, fromPrefixed, parseFields } from './fields.ts';
 
 /** What is known about a request before its body is read. */
-interface CallContext extends Pick<Backend, 'couldRead'> {
+interface CallContext {
   readonly key: string;
   readonly label: string;
 }
@@ -44,12 +45,11 @@ const verb = <Name extends CallName>(spec: Verb<Name>): Verb => spec;
 const checkedBase64 = (name: string, text: string): string => fromBase64(name, text).toBase64();
 
 /**
- * Returns the version to report. Every key also answers to version 1, which is the only one that
- * clients of earlier releases know.
+ * Returns the version to report.
  * @throws BAD_REQUEST.
  */
 function chooseVersion(requested: number, latest = 1): number {
-  if (requested === 0 || requested === 1 || requested === latest) return requested || latest;
+  if ([0, SHARED_TRANSIT_VERSION, latest].includes(requested)) return requested || latest;
   throw new BzzzError('BAD_REQUEST', `invalid key_version ${requested}`, {
     why: `the key has version ${latest}`,
     hint: 'omit key_version',
@@ -162,30 +162,28 @@ export const VERIFY = verb({
 });
 
 /** The suites `ed25519` and `ecdsa-p256` have the same names as Vault's key types. */
-function keyData(key: Results['readKey'], { couldRead }: CallContext): object {
+function keyData(key: Results['readKey']): object {
   const { name, suite, transitVersion: latest = 1 } = key;
   const bytes = Buffer.from(key.publicKey, 'hex');
   const publicKey = isEcdsaSuite(suite) ? publicPem(suite, bytes) : bytes.toBase64();
   // Only the hosts that took part know when the key was created.
   const created = new Date(key.createdAt ?? 0);
   const encrypts = suite === 'tdh2';
-  // Vault describes the version of an encryption key by a timestamp. Clients that could read the key
-  // from bzzz 0.3 keep getting the object, because they may depend on its fields.
-  const version =
-    encrypts && !couldRead(key.keyId)
-      ? Math.floor(created.getTime() / 1_000)
-      : {
-          name: suite === 'ecdsa-p256' ? 'P-256' : suite,
-          public_key: publicKey,
-          creation_time: created.toISOString(),
-          certificate_chain: '',
-          hybrid_public_key: '',
-        };
+  // Vault describes the version of an encryption key by a timestamp.
+  const version = encrypts
+    ? Math.floor(created.getTime() / 1_000)
+    : {
+        name: suite === 'ecdsa-p256' ? 'P-256' : suite,
+        public_key: publicKey,
+        creation_time: created.toISOString(),
+        certificate_chain: '',
+        hybrid_public_key: '',
+      };
   return {
     name,
     type: suite,
     latest_version: latest,
-    keys: { 1: version, [latest]: version },
+    keys: { [SHARED_TRANSIT_VERSION]: version, [latest]: version },
     ...(encrypts && { public_key: publicKey }),
     min_available_version: 0,
     min_decryption_version: 1,
@@ -205,5 +203,5 @@ function keyData(key: Results['readKey'], { couldRead }: CallContext): object {
 
 export const READ_KEY = verb({
   call: 'readKey',
-  translate: (_fields, context) => ({ toData: (key) => keyData(key, context) }),
+  translate: () => ({ toData: keyData }),
 });

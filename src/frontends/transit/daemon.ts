@@ -17,8 +17,7 @@ import {
   verifyAsSigner,
 } from '../../api/operations/transit.ts';
 import type { Operations } from '../../api/routes.ts';
-import { allows, type Grant, maySign } from '../../auth/scope.ts';
-import type { KeyId } from '../../base/brands.ts';
+import type { Grant } from '../../auth/scope.ts';
 import type { Backend, CallName, Results } from './backend.ts';
 import { transitRoute } from './routes.ts';
 
@@ -74,8 +73,6 @@ export function transitEndpoint(deps: TransitDeps, c: Context): TransitEndpoint 
       clock: deps.clock,
       errorHeaders: deps.errorHeaders,
       readJson: () => deps.readJson(operation.budget.request),
-      couldRead: (keyId) =>
-        typeof grant === 'string' || allows(grant, 'read') || maySign(grant, keyId as KeyId),
       invoke(call, respond) {
         const item: ApiRequest = {
           ...request,

@@ -32,7 +32,7 @@ export async function serveEngine(
   { verb, key, predecessors, label }: EngineRoute,
   c: Context,
 ): Promise<Response> {
-  const context = { key, label, couldRead: backend.couldRead };
+  const context = { key, label };
 
   function invoke(
     read: () => Promise<Fields>,

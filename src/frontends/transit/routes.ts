@@ -31,7 +31,7 @@ const MAX_PREDECESSORS = 7;
 
 const KEY = '/([^/]+)';
 const KEY_AND_HASH = `${KEY}(?:/sha2-256)?`;
-/** `rewrap` is not reserved, because earlier releases allowed it in a label. */
+/** `rewrap` is not reserved, because stored ciphertexts may have it in their label. */
 const LABEL = '((?:(?!(?:encrypt|datakey|decrypt|keys|sign|verify)/)[^/]*/)*)';
 
 const route = (methods: readonly string[], path: string, verb: (key: string) => Verb) => ({

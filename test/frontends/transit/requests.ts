@@ -321,11 +321,11 @@ export const DIFFERENCES: readonly Difference[] = [
     put('verify/ed', { ...signed, name: 'ed' }),
     put('decrypt/data', { ...ciphertext, key_version: 1 }),
   ),
-  differ('Key metadata', 'data.public_key', get('transit/keys/data', { as: 'decrypter' })),
   differ(
     'Key metadata',
-    'data.keys.1 data.keys.1.certificate_chain data.keys.1.creation_time data.keys.1.hybrid_public_key data.keys.1.name data.keys.1.public_key data.public_key',
+    'data.public_key',
     get('transit/keys/data'),
+    get('transit/keys/data', { as: 'decrypter' }),
   ),
   differ(
     'Server state',
