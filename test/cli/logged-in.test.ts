@@ -1,5 +1,5 @@
 /** The output of commands that differs for a user who is logged in. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -174,6 +174,50 @@ describe('doctor', () => {
     expect(JSON.parse(stdout).findings).toMatchObject([
       { id: 'no-access', text: expect.stringMatching(/^no diagnosis/) },
     ]);
+  });
+});
+
+describe('agent --api --transit', () => {
+  it('accepts each token only for its own API', async () => {
+    const { bzzz, home } = await setUp({});
+    const script = join(home, 'program.mjs');
+    writeFileSync(
+      script,
+      `import { readFileSync, writeFileSync } from 'node:fs';
+      const { env } = process;
+      const statuses = [];
+      // Neither API has this route, so only a request with the right token gets 404.
+      for (const url of [env.BZZZ_API_URL, env.VAULT_ADDR]) {
+        const { get } = await import('node:' + url.split(':')[0]);
+        for (const token of [env.BZZZ_API_TOKEN, env.VAULT_TOKEN]) {
+          const headers = { authorization: 'Bearer ' + token };
+          const options = { headers, agent: false, ca: readFileSync(env.VAULT_CACERT) };
+          const response = await new Promise((done) => get(url + '/none', options, done));
+          statuses.push(response.resume().statusCode);
+        }
+      }
+      writeFileSync(import.meta.filename + '.out', statuses.join());`,
+    );
+    const options = `--state ${home}/agent --listen https://127.0.0.1:0,http://127.0.0.1:0`;
+    const result = await bzzz(`agent --api --transit ${options} -- ${process.execPath} ${script}`);
+    expect(result).toMatchObject({ code: 0 });
+    expect(readFileSync(`${script}.out`, 'utf8')).toBe('404,401,401,404');
+    expect(readdirSync(`${home}/agent`).sort()).toEqual([
+      'api-token',
+      'ca.pem',
+      'tls.key',
+      'token',
+    ]);
+  });
+
+  it.each([
+    ['127.0.0.1:0', 'the scheme says which API'],
+    ['http://127.0.0.1:0,http://127.0.0.1:0', 'the scheme says which API'],
+    ['http://:0', 'only on a loopback address'],
+  ])('refuses --listen %s', async (address, reason) => {
+    const { bzzz } = await setUp({});
+    const { code, stderr } = await bzzz(`agent --api --transit --listen ${address}`);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(reason)]);
   });
 });
 

@@ -1,8 +1,8 @@
 /**
  * The `agent` command. Like `ssh-agent`, it prints a shell command that sets `SSH_AUTH_SOCK`, so
  * that ssh and git can use the cluster's keys. The socket is the local daemon's, or with `--listen`
- * one that this command serves with a login or API tokens. With `--transit`, it serves Vault's
- * clients instead (agent-transit.ts), and with `--api` the HTTP API (agent-api.ts).
+ * one that this command serves with a login or API tokens. With `--api` or `--transit`, it is
+ * the HTTP agent instead (agent-http.ts).
  * @module
  */
 import { basename, resolve } from 'node:path';
@@ -107,15 +107,10 @@ async function agent(
   program: readonly string[],
 ): Promise<unknown> {
   const { api, transit, shell } = options;
-  if (api) refuseOptions({ transit, shell }, 'with --api');
-  if (transit) refuseOptions({ shell }, 'with --transit');
-  if (options.api) {
-    const { serveApi } = await import('./agent-api.ts');
-    return serveApi(context, options, program);
-  }
-  if (options.transit) {
-    const { serveTransit } = await import('./agent-transit.ts');
-    return serveTransit(context, options, program);
+  if (api || transit) {
+    refuseOptions({ shell }, `with --${api ? 'api' : 'transit'}`);
+    const { serveHttp } = await import('./agent-http.ts');
+    return serveHttp(context, options, program);
   }
   if (options.state === undefined && program.length === 0) return sshAgent(context, options);
   throw new BzzzError(
@@ -145,7 +140,7 @@ export function addAgent(program: Command, act: Act): void {
     )
     .option(
       '--listen <address>',
-      'Run an ssh-agent on this socket; with --transit or --api, HOST:PORT (default: 127.0.0.1:8751 or 8752, or a free port for a program)',
+      'Run an ssh-agent on this socket; with --transit or --api, HOST:PORT (default: 127.0.0.1:8751 or 8752, or a free port for a program); with both, http://HOST:PORT,https://HOST:PORT',
     )
     .option('--api', 'Serve the HTTP API as the logged-in user, for programs in any language')
     .option('--transit', "Serve Vault's transit API, for SOPS, Vault, OpenTofu and cosign")

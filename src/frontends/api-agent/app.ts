@@ -23,7 +23,7 @@ import { isLoopback } from '../../config/http-listen.ts';
 import { SIZE_HEADER } from '../http/body.ts';
 import { errorBody, errorHeaders, ucxiEnvelope } from '../http/envelopes.ts';
 import { type HttpContext, type HttpEnv, responseMeta } from '../http/request.ts';
-import { weightOf } from '../transit-agent/listener.ts';
+import { weightOf } from '../http-agent/listener.ts';
 import { checkedResult } from './checked.ts';
 import { relayEvents } from './events.ts';
 import { type Reply, relay, replyBehind, type Upstream, withKeyId } from './relay.ts';

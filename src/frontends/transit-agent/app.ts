@@ -16,11 +16,11 @@ import { readBody } from '../http/body.ts';
 import { errorHeaders } from '../http/envelopes.ts';
 import { parseJson } from '../http/request.ts';
 import { checkTransitHeaders } from '../http/strict-request.ts';
+import { weightOf } from '../http-agent/listener.ts';
 import type { Backend } from '../transit/backend.ts';
 import { transitError, transitStatus } from '../transit/protocol.ts';
 import { transitRoute, unknownTransitRoute } from '../transit/routes.ts';
 import type { ClusterCalls } from './cluster-calls.ts';
-import { weightOf } from './listener.ts';
 
 interface AppDeps {
   readonly clock: Clock;

@@ -19,7 +19,7 @@ import { ANY_HOST } from '../../../src/client/retry-policy.ts';
 import { BINDINGS } from '../../../src/client/routes/bindings.ts';
 import { memoryWrites } from '../../../src/client/write-store.ts';
 import { apiAgentApp } from '../../../src/frontends/api-agent/app.ts';
-import { listen, tokenCheck } from '../../../src/frontends/transit-agent/listener.ts';
+import { listen, tokenCheck } from '../../../src/frontends/http-agent/listener.ts';
 import { until } from '../../support/cluster.ts';
 
 const NAMES = ['a', 'b', 'c'];

@@ -1,6 +1,6 @@
 /**
- * The transit agent's directory: the local token that its clients send, and the TLS key and CA
- * certificate by which they recognize it. No host accepts any of them.
+ * The HTTP agent's directory: the local tokens that its clients send, and the TLS key and CA
+ * certificate by which Vault's clients recognize it. No host accepts any of them.
  * @module
  */
 import { createPrivateKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
@@ -54,11 +54,20 @@ async function loadKey(path: string): Promise<KeyObject> {
   throw damaged(path, 'an ECDSA private key in PEM');
 }
 
-/** Creates whatever is missing. @throws LOOSE_PERMISSIONS, BAD_CONFIG, DISK_FAILED. */
+export const newToken = (): string => randomBytes(32).toString('hex');
+
+/** @returns the path of the file. */
+export async function saveApiToken(dir: string, token: string): Promise<string> {
+  const file = resolve(dir, 'api-token');
+  await writePrivateFile(file, Buffer.from(`${token}\n`), 'replace');
+  return file;
+}
+
+/** Opens the transit API's files, and creates those that are missing. @throws LOOSE_PERMISSIONS, BAD_CONFIG, DISK_FAILED. */
 export async function openAgentState(dir: string): Promise<AgentState> {
   await prepareDataDir(dir);
   const [tokenFile, certificateFile] = [resolve(dir, 'token'), resolve(dir, 'ca.pem')];
-  const token = await readOrCreate(tokenFile, () => `${randomBytes(32).toString('hex')}\n`);
+  const token = await readOrCreate(tokenFile, () => `${newToken()}\n`);
   if (!TOKEN.test(token)) throw damaged(tokenFile, 'one word of at least 32 ASCII characters');
   const key = await loadKey(resolve(dir, 'tls.key'));
   // Earlier copies stay valid as long as the key is the same.

@@ -1,5 +1,5 @@
 /**
- * The listener of the transit agent and the API agent. The transit agent uses TLS even on loopback,
+ * A listener of the HTTP agent. For the transit API it uses TLS even on loopback,
  * because another local user could take the port while the agent is down, and would receive its
  * long-lived token and plaintexts.
  * @module
