@@ -9,7 +9,7 @@
  * | it reaches too few peers: `TIMEOUT`, `SESSION_EXPIRED`, ...       | try the next host    |
  * | the key's policy does not accept requests from this host          | try the next host    |
  * | it is cut off or not a member: `NO_QUORUM`, `NOT_A_MEMBER`, ...   | try each host once   |
- * | it is too old for a consistent listing                            | try each host once   |
+ * | it cannot list files consistently                                 | try each host once   |
  * | any other                                                         | throw to the caller  |
  *
  * | call    | retried                                                                      |
@@ -159,7 +159,7 @@ const FOR_ANY_MEMBER =
 
 /**
  * Whether a running host could not serve a call that the others may serve: it is cut off from them,
- * it is not a member, or it is too old for a consistent listing. Unlike a transient error, this does
+ * it is not a member, or it cannot list files consistently. Unlike a transient error, this does
  * not cause another round.
  */
 export function needsOtherHost(kind: CallKind, path: string, error: BzzzError): boolean {

@@ -48,7 +48,7 @@ async function setUp(hardened = true) {
     }
     if (path !== '/v1/invitations') return responses[path];
     const open = { id: 'ab', role: 'persistent', noVoter: false, state: 'open', expiresAt };
-    return body.length > 0 ? { invitation, expiresAt } : [open];
+    return body.length > 0 ? { invitation, expiresAt, id: 'cd' } : [open];
   };
   for (const host of hosts) Object.assign(host, { removed: [], serve: honest });
   const override = (host: FakeHost, own: Readonly<Record<string, unknown>>): void => {
