@@ -463,7 +463,11 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     () => protectionRpc.response.encode({ listed: [], isUnlocked: true }),
   ),
   'mpc/certs': ask(
-    (n) => mpc.certsRequest([{ keyId: hex<KeyId>(n), epoch: n, retired: false }]),
+    (n) =>
+      mpc.certsRequest(
+        [{ keyId: hex<KeyId>(n), epoch: n, retired: false, changes: 0, digest: '' }],
+        { after: null, upTo: null },
+      ),
     () => mpc.certsResponse({ certificates: junk(32, 8), retirements: junk(32, 8), more: false }),
   ),
   'mpc/key-state': ask(

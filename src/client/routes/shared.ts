@@ -141,7 +141,6 @@ export type Key = {
       action:
         | 'start-host'
         | 'start-key'
-        | 'unlock'
         | 'repair'
         | 'reshare'
         | 'trust'
@@ -165,7 +164,6 @@ export type Key = {
       action:
         | 'start-host'
         | 'start-key'
-        | 'unlock'
         | 'repair'
         | 'reshare'
         | 'trust'

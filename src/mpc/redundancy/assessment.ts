@@ -30,7 +30,7 @@ import type { HolderReport, Measurement } from './types.ts';
 
 /** The next step for an operator. The assessment after that step may name another one. */
 export interface Remedy {
-  readonly action: Exclude<(typeof REMEDY_ACTIONS)[number], 'unlock'>;
+  readonly action: (typeof REMEDY_ACTIONS)[number];
   /** The hosts to start, repair, replace or restore, or the participants of a recovery. */
   readonly hosts: readonly PeerId[];
   /** The command must run on each of these hosts. */

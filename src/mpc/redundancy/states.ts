@@ -32,11 +32,9 @@ export const PROTECTION_STATES = [
   'unprotected',
 ] as const;
 
-/** `unlock` is no longer suggested on its own. It stays because the API has released it. */
 export const REMEDY_ACTIONS = [
   'start-host',
   'start-key',
-  'unlock',
   'repair',
   'reshare',
   'trust',

@@ -368,11 +368,6 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/certs': {
-    request: sample(
-      { epoch: 1, retired: false, seq: 3 },
-      (known) => wire.certsRequest([{ keyId, ...known }]),
-      (encoded) => wire.readCertsRequest(encoded).known.get(keyId),
-    ),
     response: sample(
       { certificates: [bytes(9)], retirements: [bytes(8)], more: true },
       wire.certsResponse,

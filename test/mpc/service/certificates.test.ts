@@ -25,7 +25,7 @@ it('a response is at most 512 KiB, and the rest is fetched in further requests',
   cluster = await TestCluster.start(3);
   const [source, requester] = cluster.nodes as [TestNode, TestNode];
   await addKeys(source, 300);
-  const question = wire.certsRequest([]);
+  const question = wire.certsRequest([], { after: null, upTo: null });
   const { direct } = requester.deps;
   const response = await direct.request(source.peerId, TOPICS.certificates, question);
   const { certificates, more } = wire.readCertsResponse(response);

@@ -174,7 +174,7 @@ it('is sent to a peer', async () => {
   const response = await e.deps.direct.request(
     d.peerId,
     TOPICS.certificates,
-    wire.certsRequest([]),
+    wire.certsRequest([], { after: null, upTo: null }),
   );
   expect(wire.readCertsResponse(response).certificates).toHaveLength(1);
 });
