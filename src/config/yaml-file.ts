@@ -42,16 +42,18 @@ export async function parseYaml(path: string, text: string): Promise<unknown> {
 
 /**
  * Parses the file into a syntax tree.
- * @throws BAD_CONFIG with the line number.
+ * @throws BAD_CONFIG with the position.
  */
 export async function documentOf(path: string, text: string): Promise<Document.Parsed> {
-  const invalid = (offset: number, cause: string): BzzzError =>
-    new BzzzError('BAD_CONFIG', `file ${path} is not valid YAML`, {
-      why: `line ${text.slice(0, offset).split('\n').length}: ${cause}`,
+  const invalid = (offset: number, cause: string): BzzzError => {
+    const lines = text.slice(0, offset).split('\n');
+    return new BzzzError('BAD_CONFIG', `file ${path} is not valid YAML`, {
+      why: `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}: ${cause}`,
     });
+  };
   for (const [pattern, cause] of FALSE_SPACES) {
-    const offset = text.search(pattern);
-    if (offset >= 0) throw invalid(offset, cause);
+    const found = pattern.exec(text);
+    if (found !== null) throw invalid(found.index + found[0].length - 1, cause);
   }
   // Imported lazily, so that commands start faster when there is no configuration file.
   const { parseDocument } = await import('yaml');

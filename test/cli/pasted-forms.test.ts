@@ -10,7 +10,7 @@ import { formatLink, parseLink } from '../../src/access/link.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { isPastedKey, sshFingerprints } from '../../src/cli/terminal/ssh-key-file.ts';
-import { formatLoginFile } from '../../src/client/node/login-file.ts';
+import { formatLoginFile, loginFromTokens } from '../../src/client/node/login-file.ts';
 import { tokensFromEnv } from '../../src/client/node/token-file.ts';
 import { RecoveryKey } from '../../src/mpc/protection/recovery-key.ts';
 import { formatRecoveryLine, parseRecoveryList } from '../../src/mpc/protection/recovery-list.ts';
@@ -60,6 +60,11 @@ const [attic, cellar] = [RecoveryKey.generate(random), RecoveryKey.generate(rand
 const sshKey = 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGiCeVj9IpdnTEtRpZYfpnFQaZXqaMRAegXW3vIdzdw/';
 
 const readTokens = (BZZZ_TOKEN: string) => tokensFromEnv({ BZZZ_TOKEN }, undefined);
+async function readLogin(text: string): Promise<readonly string[]> {
+  const tokens = await readTokens(text);
+  loginFromTokens(tokens, {}, {});
+  return tokens;
+}
 const readSshKey = (text: string) => [isPastedKey(text), sshFingerprints(text, 'key')];
 const readRecoveryKey = (text: string) => RecoveryKey.parse(text).recipient;
 
@@ -68,7 +73,7 @@ describe.each<[string, string, (text: string) => unknown]>([
   ['a link', link, parseLink],
   ['a join token', joinToken, (text) => openEnrollmentToken(text, CLUSTER)],
   ['two API tokens', `${token}\n${token}`, readTokens],
-  ['a login file', formatLoginFile(random.bytes(32), cluster).trim(), readTokens],
+  ['a login file', formatLoginFile(random.bytes(32), cluster).trim(), readLogin],
   ['an SSH key', `${sshKey} ada@laptop`, readSshKey],
   ['a fingerprint', `SHA256:${'a/+'.repeat(14)}A`, readSshKey],
   ['a recovery key', attic.identity(), readRecoveryKey],

@@ -21,7 +21,7 @@ async function paste(...chunks: string[]) {
 
 it.each([
   [['bzzz-link1.ab', 'cd\r'], 'bzzz-link1.abcd'],
-  [[' "bzzz1ab\r', 'cd"\r'], 'bzzz1abcd'],
+  [[' bzzz1ab\r', 'cd \r'], 'bzzz1abcd'],
   [['bzzz1ab$(true)cd\r'], 'BAD_USAGE'],
   [['bzzz1abcd\r', 'true;\r'], 'BAD_USAGE'],
   [['\r'], 'BAD_USAGE'],

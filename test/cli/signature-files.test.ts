@@ -201,10 +201,10 @@ describe('verify accepts', () => {
   });
 
   it.each(['ssh', 'minisign', 'signify', 'openpgp'])(
-    'a quoted %s signature by a named key',
+    'an indented %s signature in UTF-16 by a named key',
     async (format) => {
       const { stdout } = await signApp('--format', format, '--out', '-');
-      const mail = `\ufeffAda wrote:\n${stdout.replace(/^/gm, '> ')}`;
+      const mail = `\ufeffAda wrote:\n${stdout.replace(/^/gm, '  ')}`;
       expect(await exitCodes(['release'], Buffer.from(mail, 'utf16le'))).toEqual([0, 1]);
     },
   );

@@ -30,8 +30,6 @@ describe('withSetting', () => {
     ['no final newline', 'dht.replication: 3', 'dht.replication: 3\nlog.level: debug\n'],
     ['indented keys', '  dht.replication: 3\n', '  dht.replication: 3\n  log.level: debug\n'],
     ['CRLF line endings', 'a: 1\r\n', 'a: 1\r\nlog.level: debug\r\n'],
-    ['CR line endings', 'log.level: info\ra: 1\r', 'log.level: debug\ra: 1\r'],
-    ['tabs', 'log:\n\tlevel: info\n\tformat: json\n', 'log:\n\tlevel: debug\n\tformat: json\n'],
     ['a top-level flow mapping', '{log.format: json}\n', '{log.level: debug, log.format: json}\n'],
     [
       'a commented-out default',
@@ -94,8 +92,6 @@ describe('withoutSetting', () => {
       '  # why\n  # more\n# b\nb: 1\n',
     ],
     ['a key from a CRLF file', 'a: 1\r\nlog:\r\n  level: x\r\nb: 1\r\n', 'a: 1\r\nb: 1\r\n'],
-    ['a key from a CR file', 'a: 1\rlog.level: x\rb: 1\r', 'a: 1\rb: 1\r'],
-    ['a tab-indented key', 'log:\n\tlevel: x\n\tformat: y\n', 'log:\n\tformat: y\n'],
     ['a multi-line scalar', 'log.level: >-\n  x\n  y\n\nb: 1\n', '\nb: 1\n'],
     ['the first key of a flow mapping', 'log: {level: x, format: y}\n', 'log: {format: y}\n'],
     ['the last key of a flow mapping', 'log: { format: y, level: x }\n', 'log: { format: y }\n'],

@@ -10,7 +10,7 @@ import { countSigners, readSshKeys, withoutSshComment } from './allowed-signers.
 import { armourText, readArmour, unindented } from './armour.ts';
 import { readBareValue } from './bare-value.ts';
 import { fileKind } from './file-kind.ts';
-import { readMinisignKeys, UNTRUSTED } from './minisign.ts';
+import { readMinisignKeys } from './minisign.ts';
 import { readOpenPgpKeys } from './openpgp-read.ts';
 import type { KeyFile, PlainKey } from './types.ts';
 
@@ -73,7 +73,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
  * comment, so a key or armour line hidden in a comment must have no effect.
  */
 function withoutComments(text: string): string {
-  const isComment = (line: string): boolean => line.startsWith('#') || line.startsWith(UNTRUSTED);
+  const isComment = (line: string): boolean => /^\W*(?:#|untrusted comment: )/.test(line);
   const lines = text.split('\n').map(unindented);
   return lines.map((line) => (isComment(line) ? '' : withoutSshComment(line))).join('\n');
 }

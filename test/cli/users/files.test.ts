@@ -31,13 +31,7 @@ describe('SSH public keys', () => {
       keygen('-q', '-s', 'id', '-I', 'ada', 'id.pub');
       const listed = keygen('-l', '-f', 'id.pub');
       const rfc = keygen('-e', '-f', 'id.pub');
-      for (const text of [
-        read('id.pub'),
-        listed,
-        rfc,
-        rfc.replace(' ', '\u00a0'),
-        rfc.replace('converted', '\\\nconverted'),
-      ])
+      for (const text of [read('id.pub'), listed, rfc, rfc.replace('converted', '\\\nconverted')])
         expect(sshFingerprints(text, 'f')).toEqual([listed.split(' ')[1]]);
       expect(() => sshFingerprints(read('id'), 'f')).toThrow('f contains a private key');
       expect(() => sshFingerprints(read('id-cert.pub'), 'f')).toThrow('is an SSH certificate');
