@@ -1,11 +1,12 @@
 /** Tests data format versions: a newer format is refused, and an older one is migrated. */
-import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import { beginRun, formatFile, migrateDataDir } from '../../src/storage/format.ts';
+import { beginRun, formatFile, migrateDataDir, migrateSalvaged } from '../../src/storage/format.ts';
+import { isListMarked } from '../../src/storage/list-markers.ts';
 import { lastRun } from '../../src/storage/migrations/migrate.ts';
 import { DATA_FORMAT, type Migration } from '../../src/storage/migrations/table.ts';
 import { openStore } from '../../src/storage/store.ts';
@@ -105,13 +106,38 @@ describe('a migration', () => {
   });
 });
 
+describe('the evidence of a recovery list', () => {
+  const row = (v: number, ...features: string[]) => encode({ v, boot: 0, features });
+
+  it('moves from the format row to a marker', async () => {
+    await mkdir(db);
+    await migrateDataDir(memoryKeyValue(new Map([['node!format', row(3, 'recovery')]])), db);
+    expect([await isListMarked(db, 'recovery'), await isListMarked(db, 'access')]).toEqual([
+      true,
+      false,
+    ]);
+  });
+
+  it.each([
+    ['names the list', row(4, 'recovery', 'harden'), true],
+    ['does not name it', row(4, 'harden'), false],
+    ['is older than the format file', row(2), true],
+    ['is corrupt', Uint8Array.of(255), true],
+  ])('in a salvage of format 4 whose row %s', async (_, value, isMarked) => {
+    const staged = join(root, 'staged/db');
+    await mkdir(staged, { recursive: true });
+    await writeFile(file, 'bzzz-data 4\n');
+    await migrateSalvaged(memoryKeyValue(new Map([['node!format', value]])), staged, db);
+    expect(await isListMarked(staged, 'recovery')).toBe(isMarked);
+  });
+});
+
 it('to the newest format is documented in docs/reference/data-directory.md', async () => {
   const page = await readFile(
     join(import.meta.dirname, '../../docs/reference/data-directory.md'),
     'utf8',
   );
-  const formats = [...page.matchAll(/^\| (\d+) \|/gm)].map(([, format]) => Number(format));
-  expect(formats.at(-1)).toBe(DATA_FORMAT);
+  expect(page).toContain(`writes data format ${DATA_FORMAT}.`);
 });
 
 describe('a newer format', () => {
@@ -119,6 +145,7 @@ describe('a newer format', () => {
     const store = memoryKeyValue();
     await store.put('node!format', encode({ v: DATA_FORMAT + 1, boot: 0, more: true }));
     await expect(beginRun(store, db)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
+    await expect(migrateSalvaged(store, db, db)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
     expect(await lastRun(store)).toBe(0);
   });
 

@@ -6,6 +6,9 @@ import { CID } from 'multiformats/cid';
 import { toBase32, utf8Bytes } from '../../base/bytes.ts';
 import type { KeyValue } from '../../base/ports.ts';
 
+/** Bounds the memory of the migration, because such a journal had no size limit. */
+const MAX_ORDERED = 16_384;
+
 export async function migrateDht(root: KeyValue): Promise<void> {
   // Release 0.1 queued pending writes here. The journal has the same records.
   for await (const [key] of root.entries('hybrid!')) await root.del(key);
@@ -13,13 +16,18 @@ export async function migrateDht(root: KeyValue): Promise<void> {
   await dropProviderRecords(root);
 }
 
-/** Gives a journal without an eviction order one, in which its results and traces are the oldest. */
+/**
+ * Gives a journal without an eviction order one, in which its results and traces are the oldest.
+ * Those beyond {@link MAX_ORDERED} leave the journal only when the record store evicts them.
+ */
 async function orderResults(journal: KeyValue, order: KeyValue): Promise<void> {
   if ((await order.get('next')) !== undefined) return;
   let next = 0;
   for (const prefix of ['c/', 't/']) {
-    for await (const [name] of journal.entries(prefix))
+    for await (const [name] of journal.entries(prefix)) {
+      if (next === MAX_ORDERED) break;
       await order.put(String(next++).padStart(12, '0'), utf8Bytes(name));
+    }
   }
   if (next > 0) await order.put('next', utf8Bytes(String(next)));
 }

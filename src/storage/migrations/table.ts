@@ -13,7 +13,8 @@
  * - **It has its own copy of row names and schemas**, because the live ones change later. It may
  *   import the decoders of signed data, whose encodings never change.
  * - **It depends only on the rows**: no clock, randomness or secret.
- * - **It writes only the rows that change.** They stay in memory until the commit.
+ * - **It writes only the rows that change.** They stay in memory until the commit, at about
+ *   1.5 KB each plus their size, so a step must not rewrite a table that grows with users' files.
  * @module
  */
 import type { KeyValue } from '../../base/ports.ts';

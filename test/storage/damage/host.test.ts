@@ -159,7 +159,10 @@ it.each([
     'is undecodable',
     () => withStore(paths.db, (root) => root.put('recovery!list', Uint8Array.of(255))),
   ],
-  ['is lost with the record of its use', () => deleteRows('recovery!', 'node!format')],
+  [
+    'is lost with the format and the run counter',
+    () => deleteRows('recovery!', 'node!format', 'node!boot'),
+  ],
 ])('notices a recovery list that %s', { timeout: 30_000 }, async (_what, damage) => {
   await setList(2);
   await damage();
