@@ -114,20 +114,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports keys that will be unusable if one more holder fails"
           runbook: "Run `bzzz doctor` on the host for the keys and the remedy"
-      - alert: BzzzKeyNotRestorable
-        expr: bzzz_keys_at_risk{problem="not_restorable"} > 0
-        for: 1h
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} reports keys that the newest backups could not restore"
-          runbook: "Keep the previous backup files, and run `bzzz snapshot save` on one host, or without recovery keys `bzzz backup` on every holder"
       - alert: BzzzBackupOutdated
         expr: bzzz_keys_without_backup > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no backup of its current shares or rules"
-          runbook: "Run `bzzz snapshot save`, or without recovery keys `bzzz backup` on the host. If sessions.key_refresh is set, use snapshots"
+          summary: "{{ $labels.instance }} has shares or rules that are in no snapshot"
+          runbook: "Run `bzzz snapshot save`, which needs recovery keys (docs/how-to/back-up.md)"
       - alert: BzzzSnapshotMissing
         expr: bzzz_keys_at_risk{problem="no_snapshot"} > 0 or ignoring(problem) bzzz_last_snapshot_timestamp_seconds == 0
         for: 1h

@@ -44,7 +44,7 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
         queries: [[of('max by (problem) (bzzz_keys_at_risk$)'), '{{problem}}']],
       },
       {
-        title: 'Keys without a current backup',
+        title: 'Keys without a current snapshot',
         queries: [[of('bzzz_keys_without_backup$'), HOST]],
       },
     ],

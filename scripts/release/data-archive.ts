@@ -291,7 +291,7 @@ export async function recordData(archive: string): Promise<void> {
     progress('resharing a key until its history is compacted');
     await createCompactedKey(cluster);
     const roster = await fillCluster(cluster);
-    progress('recording the results and making backups');
+    progress('recording the results and saving a snapshot');
     const expected: Expected = {
       ...LAYOUT,
       roster,
@@ -301,9 +301,6 @@ export async function recordData(archive: string): Promise<void> {
       commands: [...(await hashOutputs(cluster)), ...COMMANDS],
       scripts: SCRIPTS,
     };
-    for (const host of [0, 1, 2]) {
-      await cluster.shell(host, `bzzz backup n${host}.backup --passphrase-file pass`);
-    }
     await cluster.shell(0, 'bzzz snapshot save recorded.snap');
     await cluster.shutDown();
     await storeUndecidedWrite(cluster, UNDECIDED, 'accepted');

@@ -111,7 +111,6 @@ const AUDITED: Readonly<Record<string, Mapping>> = {
   'leader.deposed': { details: ['term', 'trigger'] },
   'leader.elected': { peer: 'leader', details: ['term', 'epoch', 'trigger', 'votes'] },
   'leader.lost': { peer: 'leader', details: ['term', 'trigger'] },
-  'node.backup': { details: ['shares'] },
   'party.faulty': { outcome: 'failed', details: ['sessionId'] },
   'party.reported': { outcome: 'failed', peer: 'by', details: ['sessionId'] },
 };

@@ -8,8 +8,6 @@ import { type CallerName, callerName } from '../base/caller-text.ts';
 import type { AuditEvent, Detail } from './row.ts';
 
 const ACTIONS: ReadonlyMap<string, string> = new Map([
-  ['backup.keep', 'confirm backup'],
-  ['backup.make', 'create backup'],
   ['dead_letter', 'record rejected'],
   ['disk.older', 'disk rolled back'],
   ['invitation.make', 'create invitation'],

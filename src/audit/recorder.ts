@@ -136,7 +136,6 @@ const LOCAL: ReadonlySet<string> = new Set([
   'key.share-expired',
   'config.reloaded',
   'config.refused',
-  'node.backup',
 ]);
 
 const isClient = (sender: string): boolean => /^(?:group$|token |login |page of )/.test(sender);

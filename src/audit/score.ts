@@ -39,7 +39,7 @@ export interface Posture {
   readonly offenders: number;
   /** 1 if the local shares are encrypted with a key file instead of a passphrase, otherwise 0. */
   readonly keyFile: number;
-  /** Keys whose share is not in the last backup. */
+  /** Keys whose share is in no snapshot. */
   readonly keysWithoutBackup: number;
   /** Members that run an older release than this host. */
   readonly oldMembers: number;
@@ -116,9 +116,8 @@ export const WEIGHTS: Readonly<Record<keyof Posture, Weight>> = {
   keysWithoutBackup: {
     each: 5,
     max: 10,
-    remedy:
-      'run `bzzz snapshot save FILE` or, without recovery keys, `bzzz backup FILE --passphrase-file FILE`',
-    text: (n) => `the shares of ${counted(n, 'key')} have not been backed up`,
+    remedy: 'run `bzzz snapshot save FILE`, which needs recovery keys (`bzzz recovery --help`)',
+    text: (n) => `the shares of ${counted(n, 'key')} are in no snapshot`,
   },
   oldMembers: {
     each: 3,

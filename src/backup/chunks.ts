@@ -1,5 +1,5 @@
 /**
- * Streaming authenticated encryption for version 2 backup files, using the STREAM construction (as
+ * Streaming authenticated decryption of version 2 backup files, using the STREAM construction (as
  * in age). No plaintext is released before its chunk has been authenticated.
  *
  * ```
@@ -12,7 +12,7 @@
  * (NIST SP 800-38D).
  * @module
  */
-import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
+import { createDecipheriv, type KeyObject } from 'node:crypto';
 import { BzzzError } from '../base/errors.ts';
 import { wipe } from '../mpc/keys/sharefile.ts';
 import { wrongPassphrase } from './key.ts';
@@ -32,40 +32,7 @@ function nonceOf(index: number, last: boolean): Uint8Array {
 }
 
 /**
- * Encrypts a stream.
- * @param key must not be used for any other stream.
- * @param aad associated data that every chunk authenticates.
- * @param plain the plaintext. Each part is wiped after use.
- */
-export async function* encryptChunks(
-  key: KeyObject,
-  aad: Uint8Array,
-  plain: AsyncIterable<Uint8Array>,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  let index = 0;
-  for await (const { bytes, last } of rechunk(wiped(plain), CHUNK_BYTES)) {
-    const cipher = createCipheriv(CIPHER, key, nonceOf(index++, last), {
-      authTagLength: TAG_BYTES,
-    });
-    cipher.setAAD(aad);
-    const ciphertext = [cipher.update(bytes), cipher.final(), cipher.getAuthTag()];
-    wipe(bytes);
-    yield new Uint8Array(Buffer.concat(ciphertext));
-  }
-}
-
-async function* wiped(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  for await (const part of parts) {
-    try {
-      yield part;
-    } finally {
-      wipe(part);
-    }
-  }
-}
-
-/**
- * Decrypts the output of {@link encryptChunks}. Each plaintext chunk is wiped when the next is
+ * Decrypts a stream. Each plaintext chunk is wiped when the next is
  * requested.
  * @throws WRONG_PASSPHRASE if the first chunk fails authentication; BAD_MESSAGE if a later one
  * does.

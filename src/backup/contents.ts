@@ -11,7 +11,6 @@ import { decode, field } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { CA_LIMITS } from '../ca/types.ts';
-import type { BackupResponse } from '../schemas/schemas.ts';
 import { Secret } from '../threshold/secret.ts';
 
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
@@ -58,7 +57,7 @@ export const headSchema = z.strictObject(headFields);
 /** The backup's header, which identifies the node. `identity` is secret. */
 export type BackupHead = Readonly<z.infer<typeof headSchema>>;
 
-/** The largest row is a CA's revocation list. Releases before 0.4 accept only 256 KiB. */
+/** The largest row is a CA's revocation list. */
 export const ROW_BYTES = CA_LIMITS.listBytes;
 
 /** A key and value from the embedded store. */
@@ -79,12 +78,6 @@ export const shareSchema = z.strictObject({
   attached: bytes(LIMITS.recordBytes),
 });
 
-/**
- * The store namespace that lists the keys disabled on this host. A backup with rows in it must use
- * format version 2, because a release that knows only version 1 would re-enable those keys.
- */
-export const STOPPED = 'stopped';
-
 /** A share and the metadata that the key store keeps with it. */
 export type BackupShare = Readonly<z.infer<typeof shareSchema>>;
 
@@ -92,12 +85,6 @@ export type BackupShare = Readonly<z.infer<typeof shareSchema>>;
 export type BackupItem =
   | { readonly table: string; readonly row: Readonly<z.infer<typeof rowSchema>> }
   | { readonly share: BackupShare };
-
-/** A backup before encryption. The consumer must wipe each item with {@link wipeItem}. */
-export interface Backup {
-  readonly head: BackupHead;
-  readonly items: AsyncIterable<BackupItem>;
-}
 
 /** A decrypted backup file. */
 export interface DecryptedBackup {
@@ -116,7 +103,12 @@ export const wipeItem = (item: BackupItem): void => {
 };
 
 /** The summary of a backup that the CLI prints. */
-export type BackupSummary = Omit<BackupResponse, 'backup'>;
+export interface BackupSummary {
+  readonly peerId: string;
+  readonly cluster: string;
+  readonly createdAt: string;
+  readonly shares: number;
+}
 
 export const summaryOf = (head: BackupHead, shares: number): BackupSummary => ({
   peerId: head.self,

@@ -1,7 +1,7 @@
 /**
- * Reads and writes backup files for `bzzz backup` and `bzzz restore`. A backup is written under a
- * temporary name, and renamed only after it has been read back and decrypted. This works on any
- * file system, including FAT and exFAT, which have no hard links or file modes.
+ * Streams backups, snapshots and audit archives from disk, and writes new files. A file is written
+ * under a temporary name, and renamed only after it has been read back and verified. This works on
+ * any file system, including FAT and exFAT, which have no hard links or file modes.
  * @module
  */
 import { type FileHandle, open, stat } from 'node:fs/promises';
@@ -21,17 +21,17 @@ const READ_BYTES = 262_144;
 export interface WriteOptions<T> {
   readonly path: string;
   readonly parts: AsyncIterable<Uint8Array>;
-  /** Verifies the written file before it is renamed. Must throw if the file does not decrypt. */
+  /** Verifies the written file before it is renamed. Must throw if the file is not intact. */
   readonly check: (written: BackupSource) => Promise<T>;
 }
 
 /**
- * Writes and syncs a new backup file. No file is left behind on failure.
+ * Writes and syncs a new file. No file is left behind on failure.
  * @returns the result of `check`.
  * @throws CONFLICT if the file exists; DISK_FAILED, for example on a full disk; any error of
  * `parts` or `check`.
  */
-export async function writeBackup<T>(
+export async function writeVerified<T>(
   { path, parts, check }: WriteOptions<T>,
   calls: FileCalls = fileCalls,
 ): Promise<T> {
@@ -66,8 +66,7 @@ export async function checkReadable(path: string): Promise<void> {
   });
   if (!info.isFile()) {
     throw new BzzzError('DISK_FAILED', `${path} is not a regular file`, {
-      why: 'a backup is a single file',
-      hint: 'specify a file created by `bzzz backup`',
+      hint: 'specify a single file',
     });
   }
 }
@@ -135,7 +134,6 @@ function diskError(thrown: unknown, path: string): unknown {
   if (thrown instanceof BzzzError || !/^E[A-Z]+$/.test(code)) return thrown;
   if (code === 'EEXIST') {
     return new BzzzError('CONFLICT', `${path} already exists`, {
-      why: 'a backup never overwrites an existing file',
       hint: 'specify a different file name',
     });
   }

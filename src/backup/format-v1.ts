@@ -1,6 +1,5 @@
 /**
- * Backup file format version 1: a single encrypted value, which every release can restore. It is
- * limited to 64 MiB, because the reader must hold all of it in memory.
+ * Backup file format version 1: a single encrypted value of up to 64 MiB.
  *
  * ```
  * file = DAG-CBOR {v: 1, magic, kdf, body}
@@ -12,39 +11,25 @@
 import { z } from 'zod';
 import { decode, encode, field } from '../base/codec.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Random } from '../base/ports.ts';
 import type { KdfParameters } from '../mpc/keys/kdf.ts';
-import { decrypt, encrypt, wipe } from '../mpc/keys/sharefile.ts';
-import { reveal } from '../threshold/secret.ts';
+import { decrypt, wipe } from '../mpc/keys/sharefile.ts';
 import {
-  type BackupHead,
-  type BackupItem,
-  type BackupShare,
   type DecryptedBackup,
   decodePart,
   headFields,
   rowSchema,
-  STOPPED,
   shareSchema,
   tableName,
 } from './contents.ts';
-import {
-  type BackupKey,
-  deriveBackupKey,
-  kdfSchema,
-  MAGIC,
-  notABackup,
-  wrongPassphrase,
-} from './key.ts';
+import { deriveBackupKey, kdfSchema, MAGIC, notABackup, wrongPassphrase } from './key.ts';
 
 const VERSION = 1;
+const BODY_BYTES = 64 * 1_048_576;
 /** The maximum file size: the body plus some overhead. */
-export const MAX_V1_FILE_BYTES = LIMITS.backupBytes + 1_024;
+export const MAX_V1_FILE_BYTES = BODY_BYTES + 1_024;
 
 const MAX_TABLES = 16;
 const MAX_SHARES = 2 * LIMITS.keys;
-
-type Row = readonly [string, Uint8Array];
 
 const contentsSchema = z.strictObject({
   ...headFields,
@@ -57,50 +42,11 @@ const fileSchema = z.strictObject({
   v: z.literal(VERSION),
   magic: z.literal(MAGIC),
   kdf: kdfSchema,
-  body: field.bytesUpTo(LIMITS.backupBytes),
+  body: field.bytesUpTo(BODY_BYTES),
 });
 
 const associatedData = ({ name, salt, memoryKiB, passes }: KdfParameters): Uint8Array =>
   encode([MAGIC, VERSION, name, salt, memoryKiB, passes]);
-
-/**
- * Encrypts a backup.
- * @returns the file, or undefined if the contents need format version 2.
- */
-export function encryptV1(
-  head: BackupHead,
-  items: readonly BackupItem[],
-  { kdf, key }: BackupKey,
-  random: Random,
-): Uint8Array | undefined {
-  const tables = new Map<string, Row[]>();
-  const shares: BackupShare[] = [];
-  for (const item of items) {
-    if ('share' in item) {
-      shares.push(item.share);
-      continue;
-    }
-    const rows = tables.get(item.table) ?? [];
-    tables.set(item.table, rows);
-    rows.push(item.row);
-  }
-  if (shares.length > MAX_SHARES || tables.size > MAX_TABLES) return undefined;
-  if (tables.has(STOPPED)) return undefined;
-  const named = [...tables].map(([name, rows]) => ({ name, rows }));
-  const revealed = shares.map((share) => ({ ...share, signingShare: reveal(share.signingShare) }));
-  const plain = encode({ ...head, tables: named, shares: revealed });
-  try {
-    if (plain.length > LIMITS.backupBytes - 64) return undefined;
-    return encode({
-      v: VERSION,
-      magic: MAGIC,
-      kdf,
-      body: encrypt(key, plain, associatedData(kdf), random),
-    });
-  } finally {
-    wipe(plain);
-  }
-}
 
 /**
  * Decrypts a file, trying each passphrase in turn.
@@ -115,7 +61,7 @@ export async function decryptV1(
     const plain = decrypt(await deriveBackupKey(passphrase, kdf), body, associatedData(kdf));
     if (plain === undefined) continue;
     try {
-      return toDecryptedBackup(decodePart(contentsSchema, plain, LIMITS.backupBytes));
+      return toDecryptedBackup(decodePart(contentsSchema, plain, BODY_BYTES));
     } finally {
       wipe(plain);
     }

@@ -1,6 +1,6 @@
 /**
- * Backup file format version 2: a stream of encrypted chunks, of any size. Neither writer nor
- * reader holds the whole file in memory.
+ * Backup file format version 2: a stream of encrypted chunks, of any size. The reader never
+ * holds the whole file in memory.
  *
  * ```
  * file      = header length (2 bytes), header, encrypted chunks
@@ -10,18 +10,15 @@
  *
  * The first entry, called the head, identifies the node and contains its private identity key.
  * Unlike the header, the head is encrypted. Each later entry is an item: a database row or a key
- * share. Lengths are big-endian. Releases that know only version 1 report that the file is not a
- * backup.
+ * share. Lengths are big-endian.
  * @module
  */
 import { z } from 'zod';
-import { decode, encode } from '../base/codec.ts';
+import { decode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { wipe } from '../mpc/keys/sharefile.ts';
-import { reveal } from '../threshold/secret.ts';
-import { decryptChunks, encryptChunks } from './chunks.ts';
+import { decryptChunks } from './chunks.ts';
 import {
-  type Backup,
   type BackupHead,
   type BackupItem,
   type DecryptedBackup,
@@ -34,14 +31,7 @@ import {
   unsupportedVersion,
   wipeItem,
 } from './contents.ts';
-import {
-  type BackupKey,
-  deriveBackupKey,
-  kdfSchema,
-  MAGIC,
-  notABackup,
-  wrongPassphrase,
-} from './key.ts';
+import { deriveBackupKey, kdfSchema, MAGIC, notABackup, wrongPassphrase } from './key.ts';
 
 const VERSION = 2;
 /**
@@ -63,39 +53,6 @@ const itemSchema = z.union([
 
 /** Streams a file. Each call starts from the beginning. The parts may share one buffer. */
 export type BackupSource = () => AsyncIterable<Uint8Array>;
-
-/** Encrypts a backup lazily, as the caller consumes the output. */
-export async function* encryptV2(
-  backup: Backup,
-  { kdf, key }: BackupKey,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  const header = encode({ v: VERSION, magic: MAGIC, kdf });
-  yield new Uint8Array(Buffer.concat([bigEndian(header.length, 2), header]));
-  yield* encryptChunks(key, header, entriesOf(backup));
-}
-
-async function* entriesOf({ head, items }: Backup): AsyncGenerator<Uint8Array> {
-  yield* entry(head);
-  wipe(head.identity);
-  for await (const item of items) {
-    if ('share' in item) {
-      using secret = item.share.signingShare;
-      yield* entry({ share: { ...item.share, signingShare: reveal(secret) } });
-    } else yield* entry(item);
-  }
-}
-
-function* entry(value: unknown): Generator<Uint8Array> {
-  const bytes = encode(value);
-  yield bigEndian(bytes.length, 4);
-  yield bytes;
-}
-
-function bigEndian(n: number, bytes: 2 | 4): Uint8Array {
-  const out = new Uint8Array(4);
-  new DataView(out.buffer).setUint32(0, n);
-  return out.subarray(4 - bytes);
-}
 
 /**
  * Decrypts the whole file once, so that corruption near the end is found before a restore starts.

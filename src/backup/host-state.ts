@@ -3,8 +3,7 @@
  * TLS key, tokens and access list on which its API clients depend. The CA certificate and the pin
  * derive from the TLS key.
  *
- * A host seal contains this state as one DAG-CBOR value. A backup contains it as extra rows, because
- * older releases accept unknown tables but no other additions.
+ * A host seal contains this state as one DAG-CBOR value. A backup contains it as extra rows.
  * @module
  */
 
@@ -25,7 +24,7 @@ import type { Env, KeyValue } from '../base/ports.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { isOutOfDescriptors } from '../base/system-reason.ts';
 import type { Config } from '../config/config.ts';
-import { decrypt, encrypt, KEY_BYTES, takeKey, wipe } from '../mpc/keys/sharefile.ts';
+import { decrypt, KEY_BYTES, takeKey, wipe } from '../mpc/keys/sharefile.ts';
 import { RECOVERY_TABLE } from '../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../mpc/protection/recovery-key.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
@@ -40,9 +39,8 @@ import {
   readHostKey,
 } from '../storage/host-keys.ts';
 import { peerIdOf } from '../storage/identity.ts';
-import { type ListSource, recentLists, suspendedRows } from './access-lists.ts';
+import type { ListSource } from './access-lists.ts';
 import {
-  type BackupItem,
   type DecryptedBackup,
   decodePart,
   headFields,
@@ -118,13 +116,13 @@ const settingsOf = ({
       };
 
 /**
- * Encrypts a backup's listener row. A restore copies every row to the database, where the TLS key
+ * The key of a backup's listener row. A restore copies every row to the database, where the TLS key
  * must be no easier to read than the identity key.
  */
-const listenerKey = (identity: Uint8Array): KeyObject =>
+export const listenerKey = (identity: Uint8Array): KeyObject =>
   takeKey(new Uint8Array(hkdfSync('sha256', identity, NO_DATA, 'bzzz/backup/listener', KEY_BYTES)));
 
-export interface HostStateDeps extends Pick<Env, 'random' | 'log'> {
+export interface HostStateDeps extends Pick<Env, 'log'> {
   /** The root of the embedded store. */
   readonly store: KeyValue;
   readonly files: Pick<NodeFiles, 'paths' | 'key' | 'source'>;
@@ -175,19 +173,6 @@ export class HostStateReader {
     return bytes;
   }
 
-  /** Yields the rows that a backup adds for the listener, the access lists and all tokens. */
-  async *backupItems(): AsyncGenerator<BackupItem> {
-    const { files, tokens, accessLists, random } = this.#deps;
-    const listener = await this.#listener();
-    const [plain, identity] = [encode(listener), privateKeyToProtobuf(files.key)];
-    const value = encrypt(listenerKey(identity), plain, NO_DATA, random);
-    wipe(plain, identity, listener.tlsKey ?? NO_DATA);
-    yield { table: LISTENER.table, row: [LISTENER.key, value] };
-    const lists = await recentLists(accessLists);
-    for (const row of suspendedRows(lists)) yield { table: ACCESS_TABLE, row };
-    for (const row of tokens.export()) yield { table: SUSPENDED_TOKENS, row };
-  }
-
   async #recoveryRows(): Promise<Row[]> {
     const rows: Row[] = [];
     for await (const [key, value] of this.#deps.store.sub(RECOVERY_TABLE).entries()) {
@@ -196,7 +181,7 @@ export class HostStateReader {
     return rows;
   }
 
-  /** An unreadable TLS key must not prevent a backup of the shares. */
+  /** An unreadable TLS key must not prevent a snapshot of the shares. */
   async #listener(): Promise<z.infer<typeof listenerSchema>> {
     const { files, config, log } = this.#deps;
     const tlsKey = await readHostKey(files.paths, 'httpKey', files.source).catch(
@@ -205,10 +190,7 @@ export class HostStateReader {
         if (error instanceof Error && isOutOfDescriptors(error.cause)) throw error;
         const hint =
           'repair http.key in the data directory, or delete it if no API client uses this host';
-        log.warn(
-          { error: errorText(error), hint },
-          'the TLS key is left out of backups and snapshots',
-        );
+        log.warn({ error: errorText(error), hint }, 'the TLS key is left out of snapshots');
         return undefined;
       },
     );

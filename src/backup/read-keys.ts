@@ -180,7 +180,7 @@ async function readTable(backup: DecryptedBackup, table: string): Promise<KeyVal
 const attachedSchema = z.looseObject({ keyId: field.hash<KeyId>() });
 
 /** Copies a share. A pending share that does not name its key is useless, and is left out. */
-export function savedShare(stored: BackupShare): SavedShare[] {
+function savedShare(stored: BackupShare): SavedShare[] {
   const { state, id, epoch, index, signingShare, attached } = stored;
   const isPending = state === 'pending';
   try {

@@ -12,7 +12,6 @@ import type { CertificateDeps } from '../mpc/certificate/link.ts';
 import { markKeysRestored } from '../mpc/keys/key-rows.ts';
 import type { KeySource } from '../mpc/keys/keyfile.ts';
 import { Keystore } from '../mpc/keys/keystore.ts';
-import { linkRef } from '../mpc/keys/links.ts';
 import { wipe } from '../mpc/keys/sharefile.ts';
 import { loadGenesis } from '../storage/cluster.ts';
 import { type DataDirPaths, writePrivateFile } from '../storage/datadir.ts';
@@ -30,8 +29,7 @@ import {
   wipeHostState,
 } from './host-state.ts';
 import { type InstallOptions, installDataDir } from './install.ts';
-import { type BackupRecord, type RecordedKey, rememberBackup } from './last-backup.ts';
-import { readBackupKeys, type SavedKeys } from './read-keys.ts';
+import { readBackupKeys } from './read-keys.ts';
 
 export interface RestoreOptions {
   readonly random: Random;
@@ -156,18 +154,7 @@ export async function fillStore(
   using saved = await readBackupKeys(backup, { certificates });
   const entries = Array.from(saved.keys.values(), ({ current }) => current);
   await markAuthoritiesRestored(root, entries, createdAtMs);
-  const node = root.sub('node');
-  await rememberBackup(node, recordOf(saved, createdAtMs));
-  await markRestored(node, createdAtMs);
-}
-
-function recordOf(saved: SavedKeys, createdAtMs: number): BackupRecord {
-  const keys = new Map<string, RecordedKey>();
-  for (const [keyId, { current, states }] of saved.keys) {
-    const links = states.flatMap(({ entry, share }) => (share ? [linkRef(entry.key)] : []));
-    if (links.length > 0) keys.set(keyId, { links, configHash: current.configHash });
-  }
-  return { createdAtMs, keys };
+  await markRestored(root.sub('node'), createdAtMs);
 }
 
 async function putShare(keystore: Keystore, share: BackupShare): Promise<void> {

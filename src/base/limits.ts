@@ -141,8 +141,6 @@ export const LIMITS = {
   /** Messages up to this size are passed to an external policy program. */
   policyMessageBytes: 65_536,
   policyReasonBytes: 200,
-  /** The largest backup in the single-value format. Larger backups are written in chunks. */
-  backupBytes: 64 * 1_048_576,
   purposeBytes: 128,
   nameBytes: 63,
   requesters: 64,

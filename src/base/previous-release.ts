@@ -31,3 +31,11 @@ export const PURGE_FIELDS = { old: [] } as const;
 
 /** A client of 0.7 accepts a host's word on a key's origin only if `whoami` has this field. */
 export const HARDENED_WHOAMI_FIELDS = { checksOrigin: true } as const;
+
+/** A host of 0.7 rejects a receipt without this field. It means that there is no host backup. */
+export const RECEIPT_WITHOUT_BACKUP = { backup: null } as const;
+
+/** `bzzz key show` and the web UI of 0.7 fail without `redundancy.backups` in a key. */
+export const BACKUP_STATES = ['current', 'none'] as const;
+export const backupsOfKey = (isInSnapshot: boolean) =>
+  ({ state: isInSnapshot ? 'current' : 'none', needed: [] }) as const;

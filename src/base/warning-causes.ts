@@ -98,9 +98,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     "A key's threshold equals its number of holders. Ignore it if the cluster is small, or " +
     'every holder must consent.',
   'no-backup':
-    'A host has shares but no backup. Ignore it if the keys are replaceable, or you back them up in a way that bzzz cannot see.',
-  backup: "A host's backup is older than its shares or their keys' rules.",
-  'key-backups': 'The newest backups of all hosts together could not restore a key.',
+    'This host has shares but no recovery list, so no snapshot can restore them. See docs/how-to/back-up.md. Ignore it if the keys are replaceable, or you back them up in a way that bzzz cannot see.',
   'recovery-mismatch':
     'A holder seals its share to another recovery key than this host lists. If you did not change the list, treat the holder as compromised.',
   'key-unprotected':
@@ -110,7 +108,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     'The host retries within an hour. It notices an unmounted disk within a minute, or within an ' +
     'hour with an automounter or in a container. See docs/how-to/back-up.md.',
   'no-snapshot':
-    'The host has a recovery list, but no snapshot has the current keys. A host that is about to save one automatically reports neither this nor the three findings about backups.',
+    'The host has a recovery list, but no snapshot has the current keys. A host that is about to save one automatically does not report this.',
   'snapshot-old': 'The newest snapshot is over two days old.',
   'snapshot-tokens': "Snapshots omit some of this host's API tokens, because there are too many.",
   'files-unreadable':
@@ -201,8 +199,6 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'plain-identity':
     "A passphrase encrypts a host's shares, but not its identity or TLS key. See docs/reference/data-directory.md.",
   overloaded: 'This host is short of CPU time. See docs/how-to/troubleshooting.md.',
-  'refresh-backups':
-    'Automatic refresh is on without a complete recovery list, so backups from different times may not match.',
   'risky-rule': "A key's signing rule has a warning. See docs/reference/signing-policy.md.",
   'token-expiring': 'An API token of this host expires soon, and needs rotation.',
   'token-expired': 'An API token of this host has expired.',

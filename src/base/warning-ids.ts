@@ -102,8 +102,6 @@ const TABLE = {
   // Backups
   'key-needs-all': { severity: 'warning', clusterWide: true, ignorable: true },
   'no-backup': { severity: 'warning', ignorable: true },
-  backup: { severity: 'warning', ignorable: true },
-  'key-backups': { severity: 'warning', clusterWide: true, ignorable: true },
   'recovery-mismatch': { severity: 'warning', clusterWide: true },
   'key-unprotected': { severity: 'warning', clusterWide: true, ignorable: true },
   'snapshot-failed': { severity: 'warning' },
@@ -186,7 +184,6 @@ const TABLE = {
 
   // Other notes
   overloaded: { severity: 'note' },
-  'refresh-backups': { severity: 'note', clusterWide: true },
   'risky-rule': { severity: 'note', clusterWide: true },
   'token-expiring': { severity: 'note' },
   'token-expired': { severity: 'note' },
@@ -224,12 +221,7 @@ export const traitsOf = (id: string): Traits | undefined =>
   Object.hasOwn(WARNINGS, id) ? WARNINGS[id as WarningId] : undefined;
 
 /** An operator who accepts having no backups also accepts these. */
-const IMPLIED_BY_NO_BACKUP: readonly WarningId[] = [
-  'key-backups',
-  'refresh-backups',
-  'no-snapshot',
-  'snapshot-old',
-];
+const IMPLIED_BY_NO_BACKUP: readonly WarningId[] = ['no-snapshot', 'snapshot-old'];
 
 /** @param ignored the setting `node.ignore_warnings`. */
 export const isIgnored = (id: WarningId, ignored: readonly string[]): boolean =>

@@ -28,7 +28,7 @@ function findField(body: unknown, names: readonly string[]): string | undefined 
 
 /**
  * Refuses a request to a remote host that it would reject, but only after it had seen the secret.
- * @param request such as `POST /v1/backup`.
+ * @param request such as `POST /v1/tokens`.
  * @throws UNAUTHORISED, as the host would.
  */
 export function checkRemoteBody(request: string, body: unknown): void {

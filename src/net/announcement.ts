@@ -73,10 +73,6 @@ export interface Announcement {
   readonly settings?: readonly SharedSetting[];
   /** The member that should acknowledge this announcement, as a test of gossip delivery. */
   readonly echo?: PeerId;
-  /** The host has key shares that are newer than its last backup. */
-  readonly backupOutdated?: true;
-  /** The host has key shares but has never made a backup. */
-  readonly backupMissing?: true;
   /** The host abstains from elections because it was restored from a backup. */
   readonly restored?: RestoreStage;
   readonly disk?: DiskProblem;
@@ -125,8 +121,6 @@ const schema = wireObject({
   name: z.string().min(1).max(LIMITS.nameBytes).exactOptional(),
   settings: z.array(sharedSetting).max(32).exactOptional(),
   echo: field.peerId.exactOptional(),
-  backupOutdated: z.literal(true).exactOptional(),
-  backupMissing: z.literal(true).exactOptional(),
   restored: z.enum(['voter', 'demoted']).exactOptional(),
   disk: z.enum(DISK_PROBLEMS).exactOptional(),
   learner: wireObject({ done: field.uint, total: field.uint }).exactOptional(),

@@ -2,7 +2,6 @@
  * Opens the party service, which runs the threshold protocols, and the outbox for its results.
  * @module
  */
-import { backupOfKey } from '../backup/last-backup.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import type { Config } from '../config/config.ts';
 import { KAD_PREFIX } from '../dht/storage/validating-datastore.ts';
@@ -20,8 +19,8 @@ import { policyProgram } from '../system/policy-program.ts';
 import { nextTurn } from '../system/system.ts';
 import { SUITE_TABLE } from '../threshold/suites/index.ts';
 import type { Core, LocalCore } from './core.ts';
-import type { Backups } from './open-backups.ts';
 import type { Cas } from './open-cas.ts';
+import type { Snapshots } from './open-snapshots.ts';
 import type { Users } from './open-users.ts';
 import { announcementView, type OwnStatus, reachPort } from './party-view.ts';
 import { TABLES } from './records/content-copies.ts';
@@ -43,8 +42,8 @@ interface Deps {
   readonly outbox: ResultOutbox;
   readonly users: Users;
   readonly cas: Cas;
-  /** Backups are opened after the party service, which must not call this before it starts. */
-  readonly backups: () => Backups;
+  /** Snapshots are opened after the party service, which must not call this before it starts. */
+  readonly snapshots: () => Snapshots;
   /** Returns undefined until the node is assembled. */
   readonly ownStatus: () => OwnStatus | undefined;
 }
@@ -65,7 +64,7 @@ export async function openParty(core: Core, deps: Deps): Promise<Party> {
       changes: store.root.sub('changes'),
       replacements: store.root.sub('replacements'),
       restoration: store.root.sub(RESTORATION_TABLE),
-      hostState: () => deps.backups().hostState.encoded(),
+      hostState: () => deps.snapshots().hostState.encoded(),
       seals: store.root.sub(SEALS_TABLE),
       imports: store.root.sub('imports'),
       keystore,
@@ -81,7 +80,6 @@ export async function openParty(core: Core, deps: Deps): Promise<Party> {
       roster: () => roster.view,
       log: logOf('mpc'),
       pool: createPool(announcementView(deps.ownStatus, network), () => roster.view),
-      lastBackup: (keyId) => backupOfKey(deps.backups().backups.last, keyId),
       nameOf: (peer) => network.names.reference(peer),
       removedAt: (peer) => roster.chain.membership.removed.get(peer),
       reach: reachPort(network),

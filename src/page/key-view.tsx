@@ -9,7 +9,7 @@ import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
 import { CA_NAMES, keyTypeText } from '../mpc/keys/key-labels.ts';
-import { BACKUP_TEXTS, PROTECTION_TEXTS, shareText } from '../mpc/redundancy/health-labels.ts';
+import { PROTECTION_TEXTS, shareText } from '../mpc/redundancy/health-labels.ts';
 import { guardText } from '../mpc/review/guard.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
@@ -236,7 +236,7 @@ function Holders({
 
 function Redundancy({ of }: { readonly of: NonNullable<Key['redundancy']> }): JSX.Element {
   const { nameOf } = useCluster();
-  const { backups, retainedFor, remedy, protection, snapshot } = of;
+  const { retainedFor, remedy, protection, snapshot } = of;
   const list = (peers: readonly string[]): string =>
     sortPeers(peers, nameOf).map(nameOf).join(', ');
   return (
@@ -244,8 +244,6 @@ function Redundancy({ of }: { readonly of: NonNullable<Key['redundancy']> }): JS
       of={{
         Remedy: remedy && <Text of={remedy.text} />,
         Command: remedy?.command && <Command text={remedy.command} />,
-        Backups: BACKUP_TEXTS[backups.state],
-        'Backup needed on': list(backups.needed),
         Protected: protection && PROTECTION_TEXTS[protection.state],
         Snapshot: protection && (snapshot?.isCurrent ? 'current' : snapshot ? 'outdated' : 'none'),
         'Not on the recovery list': protection && list(protection.unlisted),

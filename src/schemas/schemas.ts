@@ -51,20 +51,13 @@ const pendingCounts = z.strictObject({
 export type PendingCounts = ViewOf<typeof pendingCounts>;
 
 const backupStatus = z.strictObject({
-  /** When this host's last confirmed backup was made; null if there is none. */
-  createdAt: time.nullable(),
   missing: z.array(z.string()).meta({
-    description: 'Keys whose current share or rules on this host have not been backed up',
+    description: 'Keys whose current share or rules on this host are in no snapshot',
   }),
-  /** Members, including this host, whose backup has been out of date for at least an hour. */
-  outdated: z
-    .array(peerId)
-    .meta({ description: 'Hosts whose latest backup is older than their key shares' }),
   snapshotAt: time.nullable().optional().meta({
     description: 'When any host last saved a complete snapshot (absent without recovery keys)',
   }),
 });
-export type BackupStatus = ViewOf<typeof backupStatus>;
 
 const hardened = z.boolean().meta({
   description: 'Whether two hosts must approve each change of the members.',
@@ -523,26 +516,6 @@ export const revoked = z.strictObject({
     .optional()
     .meta({ description: 'Hosts that joined with it, and remain members' }),
 });
-
-/** The passphrase is never stored, logged or returned. */
-export const backupRequest = z.strictObject({ passphrase: text(4_096) });
-export const backup = z.strictObject({
-  peerId,
-  cluster: z.string(),
-  createdAt: time,
-  shares: count,
-  backup: z.string().meta({ description: 'Base64-encoded encrypted backup file' }),
-});
-export type BackupResponse = ViewOf<typeof backup>;
-/** Identifies the backup to confirm by its creation time, which the file also contains. */
-export const confirmBackupRequest = z.strictObject({ createdAt: z.iso.datetime() });
-export const confirmBackupResponse = z.strictObject({
-  createdAt: time,
-  keys: z.array(z.strictObject({ keyId: hex, name: z.string(), epochs: z.array(count) })),
-  damaged: z.array(z.string()).meta({ description: 'Keys whose corrupt share was left out' }),
-  warnings: z.array(z.string()),
-});
-export type BackupReport = ViewOf<typeof confirmBackupResponse>;
 
 export const jobRequest = z.strictObject({
   kind: jobField.kind,

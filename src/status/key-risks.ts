@@ -10,12 +10,12 @@ import { type Fix, quoting, run, type Warning, warning } from '../base/warning.t
 import type { WarningId } from '../base/warning-ids.ts';
 import { verbsOf } from '../mpc/keys/key-labels.ts';
 import { needsConfirmation } from '../mpc/keys/usability.ts';
-import { type AssessedHolder, lacksShare, needsBackups } from '../mpc/redundancy/assessment.ts';
+import { type AssessedHolder, lacksShare } from '../mpc/redundancy/assessment.ts';
 import { fallbackText, type Naming, remedyText } from '../mpc/redundancy/remedy-text.ts';
 import { reshareCommand } from '../mpc/request-errors.ts';
 import type { KeyAvailability } from '../node/key-availability.ts';
 import type { RiskFacts, RiskHost } from './risk-facts.ts';
-import { type BackupMethod, backupFix, ignoreAdvice, keysPhrase, listNames } from './risk-text.ts';
+import { ignoreAdvice, keysPhrase, listNames } from './risk-text.ts';
 
 type Keys = readonly KeyAvailability[];
 
@@ -31,8 +31,6 @@ interface KeysAtRisk {
   readonly badShare: Keys;
   /** Usable keys with a holder that is no longer a member. */
   readonly holderRemoved: Keys;
-  /** Keys that the newest backups could not restore. */
-  readonly notRestorable: Keys;
   readonly retaining: Keys;
   /** Keys with a holder whose share has not been checked. */
   readonly unverified: Keys;
@@ -45,7 +43,7 @@ interface KeysAtRisk {
 }
 
 /** The members that should have a share of the key on disk, but do not. */
-export const badShares = ({ health }: KeyAvailability): readonly AssessedHolder[] =>
+const badShares = ({ health }: KeyAvailability): readonly AssessedHolder[] =>
   health?.holders.filter(
     (one) => one.isPersistent && one.problem !== 'removed' && lacksShare(one),
   ) ?? [];
@@ -67,9 +65,6 @@ export const keysAtRisk = memoizeWeak((all: Keys): KeysAtRisk => {
     badShare: all.filter((key) => badShares(key).length > 0),
     holderRemoved: inUse.filter(
       ({ spare, health }) => spare >= 0 && health?.holders.some((one) => one.problem === 'removed'),
-    ),
-    notRestorable: inUse.filter(
-      ({ health, threshold }) => health && needsBackups(health, threshold),
     ),
     retaining: all.filter(({ health }) => health !== undefined && health.retainedFor.length > 0),
     noSnapshot: inUse.filter(
@@ -102,13 +97,10 @@ export function keyRisks(facts: RiskFacts): readonly Warning[] {
       health &&
       (health.state !== 'healthy' || wallMs - health.sinceMs >= CONFIRM_MS),
   );
-  return cacheOf(keys)(
-    [
-      JSON.stringify([hosts, ignored, facts.hasRecoveryList, facts.isSnapshotAutomatic]),
-      retaining.length,
-    ],
-    () => [...holderRisks(facts), ...backupRisks(facts), ...retainedRisks(retaining, facts)],
-  );
+  return cacheOf(keys)([JSON.stringify([hosts, ignored]), retaining.length], () => [
+    ...holderRisks(facts),
+    ...retainedRisks(retaining, facts),
+  ]);
 }
 
 function holderRisks(facts: RiskFacts): readonly Warning[] {
@@ -209,29 +201,6 @@ function reviveHolders(keys: Keys, { hosts }: RiskFacts, fallback: Fix): Fix {
   const remedy = steps.join(', and ') || 'wait for the other holders to connect';
   if (unready.length > 0) return { remedy, command: 'bzzz doctor' };
   return away.length > 0 ? { ...fallback, remedy } : { remedy };
-}
-
-/** Describes keys that the newest backups could not restore. */
-export function notRestorableRisk(keys: Keys, naming: Naming & BackupMethod): Warning {
-  const hosts = hostNames(
-    keys.flatMap(({ health }) => health?.backups.needed ?? []),
-    naming,
-  );
-  const show = run(`bzzz key show ${keys[0]?.health?.reference ?? 'NAME'}`);
-  const { remedy, command } = hosts === '' ? show : backupFix(naming, hosts);
-  return warning(
-    'key-backups',
-    `${keysPhrase(keys, 'cannot', 'cannot')} be restored from the hosts' newest backups`,
-    { remedy: `keep the previous backup files, and ${remedy}`, command },
-  );
-}
-
-function backupRisks(facts: RiskFacts): readonly Warning[] {
-  // If no backup has the key at all, each holder already warns about its own backup.
-  const keys = keysAtRisk(facts.keys).notRestorable.filter(
-    ({ health }) => health?.backups.state === 'insufficient',
-  );
-  return keys.length === 0 ? [] : [notRestorableRisk(keys, facts)];
 }
 
 const unconfirmed = (keys: Keys, naming: Naming): string =>

@@ -7,12 +7,11 @@
 
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
-import { keysWithoutBackup } from '../backup/last-backup.ts';
 import { memoizeWeak } from '../base/memoize.ts';
 import { graceMs } from '../base/overload.ts';
 import { isOutOfDescriptors } from '../base/system-reason.ts';
 import { CA_PROBLEMS } from '../ca/health.ts';
-import { type KeyAge, olderThan, oldestAgeMs } from '../mpc/keys/key-age.ts';
+import { type KeyAge, keysWithoutSnapshot, olderThan, oldestAgeMs } from '../mpc/keys/key-age.ts';
 import type { Node } from '../node/node.ts';
 import { shortNameOf } from '../roster/reference.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
@@ -350,14 +349,13 @@ export const METRICS: readonly MetricDefinition[] = [
   ),
   gauge(
     'keys_at_risk',
-    'Number of keys with a problem on any holder or in the backups, by problem',
+    'Number of keys with a problem on any holder or in the snapshots, by problem',
     (node) => {
       const keys = keysAtRisk(keysOf(node));
       return counts({
         unusable: keys.unusable.length,
         no_spare: keys.noSpare.length,
         bad_share: keys.badShare.length,
-        not_restorable: keys.notRestorable.length,
         no_snapshot: keys.noSnapshot.length,
         recovery_mismatch: keys.mismatched.length,
         unprotected: new Set([...keys.unlisted, ...keys.unsealed]).size,
@@ -369,8 +367,8 @@ export const METRICS: readonly MetricDefinition[] = [
   ),
   gauge(
     'keys_without_backup',
-    "Number of keys whose current share or rules are neither in this host's last backup nor in a snapshot",
-    ({ party, backups }) => keysWithoutBackup(party.keyAges(), backups.last).length,
+    'Number of keys whose current share or rules on this host are in no snapshot',
+    ({ party }) => keysWithoutSnapshot(party.keyAges()).length,
   ),
   counter(
     'decryptions_total',
@@ -394,9 +392,6 @@ export const METRICS: readonly MetricDefinition[] = [
     'Number of all pending approvals on this host, including those by users and of membership changes',
     (node) => new Map(Object.entries(countPending(pendingApprovalsOf(node)))),
     'kind',
-  ),
-  gauge('last_backup_timestamp_seconds', 'Unix time of the last backup', ({ backups }) =>
-    seconds(backups.last?.createdAtMs),
   ),
   gauge(
     'last_snapshot_timestamp_seconds',

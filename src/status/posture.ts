@@ -1,15 +1,14 @@
 /**
  * Collects the inputs of the security score (`bzzz audit score`) from a running node, such as
- * expired keys, denied calls and missing backups.
+ * expired keys, denied calls and missing snapshots.
  * @module
  */
 
 import { deniedCalls } from '../audit/denied-calls.ts';
 import type { AuditQuery } from '../audit/schemas.ts';
 import type { Posture } from '../audit/score.ts';
-import { keysWithoutBackup } from '../backup/last-backup.ts';
 import type { Config } from '../config/config.ts';
-import { validityOf } from '../mpc/keys/key-age.ts';
+import { keysWithoutSnapshot, validityOf } from '../mpc/keys/key-age.ts';
 import type { Node } from '../node/node.ts';
 import { isEarlier } from '../system/version.ts';
 
@@ -24,7 +23,7 @@ const MIN_VOTERS = 3;
  * @throws DISK_FAILED.
  */
 export async function postureOf(node: Node, config: Config): Promise<Posture> {
-  const { audit, party, roster, network, deps, backups } = node;
+  const { audit, party, roster, network, deps } = node;
   const keys = party.keyAges();
   const validities = keys.map(({ ageMs }) =>
     validityOf(ageMs, party.refreshIntervalMs ?? config.keyMaxAge),
@@ -51,7 +50,7 @@ export async function postureOf(node: Node, config: Config): Promise<Posture> {
     falseSignatures,
     offenders: others.filter(({ peerId }) => hasViolations(peerId)).length,
     keyFile: config.keyPassphraseFile === undefined && keys.some(({ stored }) => stored) ? 1 : 0,
-    keysWithoutBackup: keysWithoutBackup(keys, backups.last).length,
+    keysWithoutBackup: keysWithoutSnapshot(keys).length,
     oldMembers: others.filter(
       ({ announcement }) =>
         announcement !== undefined && isEarlier(announcement.version, deps.version),

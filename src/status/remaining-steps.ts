@@ -80,7 +80,6 @@ const NEW_HOST = 'the new host';
 const TRUSTED = ['a trusted machine'];
 /** A compromised host can propose a replacement, and can give a host of its own any name. */
 const CHECK_ID = 'if `bzzz join` printed this peer ID on your new host';
-const BACKUP_RISKS = ['no-backup', 'backup', 'key-backups', 'no-snapshot'] as const;
 
 const step = (hosts: readonly string[], text: string, command: string | null = null): Step => ({
   hosts,
@@ -129,7 +128,7 @@ export function remainingSteps(facts: StepFacts): RemainingSteps {
       ...voting,
       ...replacements.flatMap((view) => replacementSteps(view, facts)),
       ...(unreplaced.length > 0 ? newHostSteps(unreplaced, facts) : []),
-      ...(changesHolders ? backupSteps(facts) : []),
+      ...(changesHolders ? snapshotSteps(facts) : []),
     ],
     absent: [...lost, ...confirmed.map(({ old }) => old), ...(roster?.waitingFor ?? [])],
     arriving: [...confirmed.map((pair) => pair.new), ...newcomers],
@@ -138,7 +137,7 @@ export function remainingSteps(facts: StepFacts): RemainingSteps {
       ...newcomers.map((peerId) => ({ change: 'admit', peerId }) as const),
     ],
     risks: [
-      ...(changesHolders ? BACKUP_RISKS : []),
+      ...(changesHolders ? (['no-snapshot'] as const) : []),
       ...(facts.suspended.length + facts.suspendedPeers.length > 0
         ? (['access-suspended', 'ca-restored'] as const)
         : []),
@@ -337,12 +336,11 @@ function replacementSteps(view: ReplacementView, facts: StepFacts): readonly Ste
   return actions.length > 0 ? actions : [progress];
 }
 
-function backupSteps(facts: StepFacts): readonly Step[] {
+function snapshotSteps(facts: StepFacts): readonly Step[] {
   const { self, nameOf, hasRecoveryList, isSnapshotAutomatic } = facts;
-  if (!hasRecoveryList)
-    return [step(['each holder'], 'back up', 'sudo bzzz backup FILE --passphrase-file FILE')];
+  if (!hasRecoveryList || isSnapshotAutomatic) return [];
   const text = 'save a snapshot to a new file, and keep the previous one until then';
-  return isSnapshotAutomatic ? [] : [step([nameOf(self)], text, 'sudo bzzz snapshot save FILE')];
+  return [step([nameOf(self)], text, 'sudo bzzz snapshot save FILE')];
 }
 
 /** The roster's record of a member that the last recovery of the roster did not name. */

@@ -1,15 +1,12 @@
 /**
- * Reads the state of hosts, keys and backups from a running node, as input for the risk report in
+ * Reads the state of hosts, keys and snapshots from a running node, as input for the risk report in
  * risks.ts.
  * @module
  */
 
-import type { BackupGap } from '../backup/last-backup.ts';
-import { keysWithoutBackup, namesOfKeys } from '../backup/last-backup.ts';
 import type { PeerId } from '../base/brands.ts';
-import { memoizeWeak } from '../base/memoize.ts';
 import type { CaProblem } from '../ca/health.ts';
-import type { KeyAge } from '../mpc/keys/key-age.ts';
+import { keysWithoutSnapshot } from '../mpc/keys/key-age.ts';
 import type { Naming } from '../mpc/redundancy/remedy-text.ts';
 import type { RestoreStage } from '../net/announcement.ts';
 import type { Advice } from '../net/diagnostics/types.ts';
@@ -20,7 +17,6 @@ import { OLDER_DISK_MS } from '../node/records/disk-rollbacks.ts';
 import { shortNameOf } from '../roster/reference.ts';
 import { type AccessFacts, accessFacts } from './access-facts.ts';
 import { caProblemsOf } from './ca-facts.ts';
-import type { BackupMethod } from './risk-text.ts';
 
 /** A member of the cluster, possibly this host. */
 export interface RiskHost {
@@ -43,22 +39,19 @@ export interface RiskHost {
   readonly isCopied?: boolean;
   /** Whether it is a persistent member that this host's non-empty recovery list omits. */
   readonly isUnlisted?: boolean;
-  /** The backup problem that another host announces, if any. */
-  readonly backup: BackupGap | undefined;
 }
 
-export interface RiskFacts extends Naming, BackupMethod {
+export interface RiskFacts extends Naming {
   readonly wallMs: number;
   /** Whether the daemon started too recently to have heard from the other hosts. */
   readonly isStarting: boolean;
-  /** Whether automatic refresh is on and applies to a share on this host. */
-  readonly isRefreshScheduled: boolean;
   readonly hosts: readonly RiskHost[];
   readonly keys: readonly KeyAvailability[];
-  /** When this host's last backup was made; undefined if there is none. */
-  readonly backupAtMs: number | undefined;
-  /** Names of the keys whose current share or rules are not in that backup. */
-  readonly notInBackup: readonly string[];
+  /** Names of the keys whose current share or rules on this host are in no snapshot. */
+  readonly notInSnapshot: readonly string[];
+  /** Whether this host has a recovery list, and can therefore save snapshots. */
+  readonly hasRecoveryList?: boolean;
+  readonly isSnapshotAutomatic?: boolean;
   /** When the newest complete snapshot of any host was saved. */
   readonly snapshotAtMs?: number | undefined;
   /** Why this host's last automatic snapshot failed. */
@@ -80,10 +73,6 @@ export interface RiskFacts extends Naming, BackupMethod {
 export const SETTLE_MS = 10_000;
 
 const isStarting = ({ deps, startedAt }: Node): boolean => deps.clock.now() - startedAt < SETTLE_MS;
-
-const hasRefreshable = memoizeWeak((keys: readonly KeyAge[]): boolean =>
-  keys.some(({ stored, isRefreshable }) => stored && isRefreshable),
-);
 
 /** Returns the same array until something changes. */
 export const keysOf = (node: Node, peers = node.network.peers()): readonly KeyAvailability[] =>
@@ -116,7 +105,7 @@ export function accessOf(node: Node, peers = node.network.peers()): AccessFacts 
 
 /** Returns the current facts. */
 export function riskFacts(node: Node): RiskFacts {
-  const { roster, network, party, backups, records } = node;
+  const { roster, network, party, records } = node;
   const peers = network.peers();
   const names = network.names.list();
   const copied = network.duplicateIdentities.confirmed();
@@ -140,17 +129,14 @@ export function riskFacts(node: Node): RiskFacts {
     ...member(roster.self),
     isDown: false,
     restored: node.abstention?.stage,
-    backup: undefined,
   };
   const others = peers.map((peer): RiskHost => {
     // Ignore the last status that a disconnected host announced, because it may no longer be true.
     const announced = peer.connected ? peer.announcement : undefined;
-    const outdated = announced?.backupOutdated === true ? 'outdated' : undefined;
     return {
       ...member(peer.peerId),
       isDown: !peer.connected && !isSettling(node, peer),
       restored: announced?.restored,
-      backup: announced?.backupMissing === true ? 'missing' : outdated,
     };
   });
   return {
@@ -158,11 +144,9 @@ export function riskFacts(node: Node): RiskFacts {
     nameOf: (peer) => network.names.reference(peer),
     wallMs: node.deps.clock.wallMs(),
     isStarting: isStarting(node),
-    isRefreshScheduled: party.refreshIntervalMs !== undefined && hasRefreshable(party.keyAges()),
     hosts: [self, ...others],
     keys: keysOf(node, peers),
-    backupAtMs: backups.last?.createdAtMs,
-    notInBackup: namesOfKeys(keysWithoutBackup(party.keyAges(), backups.last)),
+    notInSnapshot: keysWithoutSnapshot(party.keyAges()),
     hasRecoveryList: party.protection.list.length > 0,
     isSnapshotAutomatic: node.snapshotSchedule.dir !== undefined,
     snapshotAtMs: party.sealSets.newestSnapshotMs,

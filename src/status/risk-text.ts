@@ -3,31 +3,12 @@
  * @module
  */
 
-import { type Fix, run } from '../base/warning.ts';
 import type { IgnorableId } from '../base/warning-ids.ts';
 
 type Named = readonly { readonly name: string }[];
 
 /** The number of names that a message lists. Any others are only counted. */
 const MAX_NAMES = 3;
-
-export interface BackupMethod {
-  /** Whether this host has a recovery list, and can therefore save snapshots. */
-  readonly hasRecoveryList?: boolean;
-  readonly isSnapshotAutomatic?: boolean;
-}
-
-/** @param where the hosts to back up, if one snapshot cannot cover them all. */
-export const backupFix = (
-  { hasRecoveryList, isSnapshotAutomatic }: BackupMethod,
-  where?: string,
-): Fix =>
-  hasRecoveryList
-    ? run(
-        'bzzz snapshot save FILE',
-        ` on one host${isSnapshotAutomatic ? '' : ' (the setting snapshot.dir automates this)'}`,
-      )
-    : run('bzzz backup FILE --passphrase-file FILE', where ? ` on ${where}` : '');
 
 export function listNames(all: Named | readonly string[]): string {
   const names = all.slice(0, MAX_NAMES).map((one) => (typeof one === 'string' ? one : one.name));

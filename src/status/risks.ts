@@ -1,33 +1,25 @@
 /**
  * Risks to the cluster's keys: hosts that are down or were restored, keys that could not lose
- * another holder (a host with a share), and missing backups. They are part of the list in
+ * another holder (a host with a share), and missing snapshots. They are part of the list in
  * warnings.ts. The functions are pure, and `risk-facts.ts` collects their input.
  *
  * Every risk is derived from the current state, so it ends as soon as its remedy has been applied.
  * @module
  */
 
-import { counted } from '../base/counted.ts';
 import { quoting, run, type Warning, warning } from '../base/warning.ts';
-import { isIgnored, type WarningId } from '../base/warning-ids.ts';
+import { isIgnored } from '../base/warning-ids.ts';
 import type { CaProblem } from '../ca/health.ts';
 import { copiedIdentityAdvice } from '../net/duplicate-identities.ts';
 import type { KeyAvailability } from '../node/key-availability.ts';
 import { majority } from '../roster/entry.ts';
 import { DECRYPT_OFFLINE, unreadableText } from '../ucxl/encrypted/unreadable.ts';
 import { accessRisks } from './access-risks.ts';
-import { hostNames, keyRisks, keysAtRisk } from './key-risks.ts';
+import { keyRisks } from './key-risks.ts';
 import type { RemainingSteps } from './remaining-steps.ts';
 import type { RiskFacts } from './risk-facts.ts';
-import { backupFix, ignoreAdvice, listNames } from './risk-text.ts';
-import { ADD_TO_LIST, snapshotRisks } from './snapshot-risks.ts';
-
-const ENDED_BY_SNAPSHOT: readonly WarningId[] = [
-  'no-snapshot',
-  'no-backup',
-  'backup',
-  'key-backups',
-];
+import { ignoreAdvice, listNames } from './risk-text.ts';
+import { snapshotRisks } from './snapshot-risks.ts';
 
 /** The conditions that the remaining steps of a restore or replacement deal with. */
 export interface Explained extends Pick<RemainingSteps, 'absent' | 'arriving' | 'risks'> {
@@ -64,26 +56,12 @@ function allRisks(facts: RiskFacts, ofKeys: RiskFacts): readonly Warning[] {
   const ofHosts = [...downHosts(facts), ...restoredHosts(facts), ...keyRisks(ofKeys)];
   // Only a pending roster rollback has no voters.
   const isRollingBack = !facts.hosts.some(({ isVoter }) => isVoter);
-  const all = [...(isRollingBack ? ofHosts.map(duringRollback) : ofHosts), ...backups(facts)];
+  const all = isRollingBack ? ofHosts.map(duringRollback) : ofHosts;
   const shown = [...all, ...snapshotRisks(facts)].filter(
-    ({ id }) =>
-      !isIgnored(id, facts.ignored) && !(facts.isSnapshotDue && ENDED_BY_SNAPSHOT.includes(id)),
+    ({ id }) => !isIgnored(id, facts.ignored) && !(facts.isSnapshotDue && id === 'no-snapshot'),
   );
-  // Both groups ask for a snapshot. Once one exists, `no-snapshot` explains why it is not enough.
-  const ofBackups = shown.filter(({ id }) => id === 'no-backup' || id === 'backup');
-  const ofSnapshots = shown.filter(({ id }) => id === 'no-snapshot');
-  const [kept, redundant] =
-    facts.snapshotAtMs === undefined ? [ofBackups, ofSnapshots] : [ofSnapshots, ofBackups];
-  const distinct = shown.filter((risk) => kept.length === 0 || !redundant.includes(risk));
   const ofCas = shownCaProblems(facts).map((one) => warning(one.id, one.text, one));
-  return [
-    ...identityRisks(facts),
-    ...accessRisks(facts),
-    ...distinct,
-    ...refreshRisks(facts),
-    ...ofCas,
-    ...fileRisks(facts),
-  ];
+  return [...identityRisks(facts), ...accessRisks(facts), ...shown, ...ofCas, ...fileRisks(facts)];
 }
 
 function fileRisks(facts: RiskFacts): readonly Warning[] {
@@ -109,30 +87,6 @@ const duringRollback = (risk: Warning): Warning =>
         quoting('first complete the pending', 'bzzz roster recover', ' on the other hosts'),
       )
     : risk;
-
-export function refreshRisks(facts: RiskFacts): readonly Warning[] {
-  if (!facts.isRefreshScheduled || isIgnored('refresh-backups', facts.ignored)) return [];
-  if (facts.hasRecoveryList) {
-    const { unlisted } = keysAtRisk(facts.keys);
-    if (unlisted.length === 0) return [];
-    const holders = unlisted.flatMap(({ health }) => health?.protection?.unlisted ?? []);
-    const text = `automatic refresh is on, but the recovery list omits ${hostNames(holders, facts)}, whose backups from before and after a refresh cannot be combined`;
-    return [warning('refresh-backups', text, ADD_TO_LIST)];
-  }
-  return [
-    warning(
-      'refresh-backups',
-      'automatic refresh is on without recovery keys, and backups made before and after a refresh cannot be combined',
-      {
-        remedy:
-          'set up recovery keys (`bzzz recovery --help`) and use snapshots, ' +
-          'set sessions.key_refresh to off on every host, or automate the backups of ' +
-          `all holders and ${ignoreAdvice(facts, 'refresh-backups')}`,
-        command: 'bzzz recovery --help',
-      },
-    ),
-  ];
-}
 
 export function identityRisks({ hosts }: RiskFacts): readonly Warning[] {
   const copied = hosts.flatMap(({ isCopied, isSelf, name }) =>
@@ -193,41 +147,4 @@ function restoredHosts({ hosts }: RiskFacts): readonly Warning[] {
     const { remedy, command } = canElect ? demote : recover;
     return [warning('restored', text, { remedy: `${remedy}, then ${restart}`, command })];
   });
-}
-
-function backups(facts: RiskFacts): readonly Warning[] {
-  const { hosts, backupAtMs, notInBackup } = facts;
-  const here = backupFix(facts);
-  const orSnapshot = facts.hasRecoveryList ? '' : ', set up snapshots (`bzzz recovery --help`)';
-  const out: Warning[] = [];
-  if (notInBackup.length > 0 && backupAtMs === undefined) {
-    out.push(
-      warning(
-        'no-backup',
-        `this host holds shares of ${counted(notInBackup.length, 'key')} and has no backup`,
-        { ...here, remedy: `${here.remedy}${orSnapshot}, or ${ignoreAdvice(facts, 'no-backup')}` },
-      ),
-    );
-  } else if (notInBackup.length > 0 && backupAtMs !== undefined) {
-    const made = new Date(backupAtMs).toISOString();
-    const text = `the last backup (${made}) does not contain the current shares or rules of ${listNames(notInBackup)}`;
-    out.push(warning('backup', text, here));
-  }
-  const there = backupFix(facts, 'each affected host');
-  const missing = hosts.filter(({ backup }) => backup === 'missing');
-  if (missing.length > 0) {
-    out.push(
-      warning(
-        'no-backup',
-        `the key shares on ${listNames(missing)} have not been backed up`,
-        there,
-      ),
-    );
-  }
-  const outdated = hosts.filter(({ backup }) => backup === 'outdated');
-  if (outdated.length > 0) {
-    const text = `the last backup of ${listNames(outdated)} does not contain the current key shares or rules`;
-    out.push(warning('backup', text, there));
-  }
-  return out;
 }

@@ -1,15 +1,16 @@
 /**
- * The risks of a cluster that uses recovery keys: missing, old or failed snapshots, and recovery
- * lists that differ or omit a host. Pure.
+ * The risks to the backups: missing, old or failed snapshots, and recovery lists that are missing,
+ * differ or omit a host. Pure.
  * @module
  */
+import { counted } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
-import { ADD_LINES_COMMAND, OFF_CLUSTER } from '../base/hints.ts';
+import { ADD_LINES_COMMAND, OFF_CLUSTER, SET_UP_SNAPSHOTS } from '../base/hints.ts';
 import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import { quoting, run, type Warning, warning } from '../base/warning.ts';
 import { hostNames, keysAtRisk } from './key-risks.ts';
 import type { RiskFacts } from './risk-facts.ts';
-import { backupFix, ignoreAdvice, keysPhrase, listNames } from './risk-text.ts';
+import { ignoreAdvice, keysPhrase, listNames } from './risk-text.ts';
 
 /** One missed daily snapshot is tolerated. deploy/alerts.yaml has the same limit. */
 const MAX_AGE_MS = 2 * 86_400_000;
@@ -21,8 +22,10 @@ export function snapshotRisks(facts: RiskFacts): readonly Warning[] {
     const text = `the automatic snapshot failed (${snapshotFailure.text})`;
     out.push(warning('snapshot-failed', text, snapshotFailure));
   }
-  if (!hasRecoveryList || isStarting) return out;
-  const fix = backupFix(facts);
+  if (!hasRecoveryList) return [...out, ...noBackup(facts)];
+  if (isStarting) return out;
+  const automate = facts.isSnapshotAutomatic ? '' : ' (the setting snapshot.dir automates this)';
+  const fix = run('bzzz snapshot save FILE', ` on one host${automate}`);
   const { noSnapshot } = keysAtRisk(facts.keys);
   if (snapshotAtMs === undefined) {
     out.push(warning('no-snapshot', 'the cluster has no snapshot', fix));
@@ -39,6 +42,14 @@ export function snapshotRisks(facts: RiskFacts): readonly Warning[] {
     );
   }
   return [...out, ...cacheOf(facts.keys)([JSON.stringify(facts.hosts)], () => listRisks(facts))];
+}
+
+function noBackup(facts: RiskFacts): readonly Warning[] {
+  const { length } = facts.notInSnapshot;
+  if (length === 0) return [];
+  const text = `this host holds shares of ${counted(length, 'key')} and has no backup`;
+  const remedy = `${SET_UP_SNAPSHOTS}; or ${ignoreAdvice(facts, 'no-backup')}`;
+  return [warning('no-backup', text, { remedy, command: 'bzzz recovery --help' })];
 }
 
 const cacheOf = memoizeWeak((_keys: RiskFacts['keys']) => memoizeLast<readonly Warning[]>());

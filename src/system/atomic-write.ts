@@ -1,7 +1,7 @@
 /**
  * Atomic writes of private files (write a temporary file, fsync, rename). A crash leaves either the
  * old content or the new one. This is for the data directory, and for shares, recovery keys and
- * backups, which must be new files on disk. Users' other files are written by user-file.ts.
+ * snapshots, which must be new files on disk. Users' other files are written by user-file.ts.
  * @module
  */
 import { open, unlink } from 'node:fs/promises';

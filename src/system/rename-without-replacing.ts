@@ -1,6 +1,6 @@
 /**
  * An atomic rename that fails if the destination exists, like `RENAME_NOREPLACE`. Data directories
- * and backups use it to publish a finished temporary file.
+ * and archives use it to publish a finished temporary file.
  * @module
  */
 import { type FileHandle, link, open, rename, unlink } from 'node:fs/promises';

@@ -8,10 +8,9 @@ import { Api, type ApiDeps } from '../../src/api/api.ts';
 import type { NodeContext } from '../../src/api/core/context.ts';
 import type { Call, Operation } from '../../src/api/core/operation.ts';
 import { getPrometheusMetrics } from '../../src/api/operations/backends.ts';
-import { downloadBackup, filterPeers, getReadiness } from '../../src/api/operations/node.ts';
+import { filterPeers, getReadiness } from '../../src/api/operations/node.ts';
 import { type Operations, ROUTES } from '../../src/api/routes.ts';
 import type { PeerId } from '../../src/base/brands.ts';
-import { utf8Bytes } from '../../src/base/bytes.ts';
 import type { ProgramReport } from '../../src/election/placement.ts';
 import { Channels } from '../../src/net/channels.ts';
 import type { HostUsage } from '../../src/node/key-usage.ts';
@@ -123,8 +122,6 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
 type Stub = (call: Call<never, never>) => unknown;
 
 function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
-  const passphrase = ({ bytes, body }: Call<unknown, { passphrase: string }>) =>
-    bytes ?? utf8Bytes(body.passphrase);
   const replacement = {
     id: 'aa',
     hosts: [],
@@ -213,13 +210,6 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/dht/peers': () => [],
     'GET /v1/dht/find': () => ({ address: 'ucxl://a:b@c:d/x', pin: null, parts: [] }),
     'GET /v1/config/diff': () => fake.settingsEverywhere(),
-    'POST /v1/backup': (call) => fake.backup(passphrase(call)),
-    'POST /v1/backup/kept': async ({
-      body: { createdAt },
-    }: Call<unknown, { createdAt: string }>) => {
-      await fake.keepBackup(createdAt);
-      return { createdAt, keys: [], damaged: [], warnings: [] };
-    },
     'GET /v1/roster': () => fake.roster(),
     'GET /v1/roster/history': () => [],
     'POST /v1/roster/approve': () => ({ state: 'done', epoch: 4 }),
@@ -293,7 +283,6 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
       ([name, stub]) => [ROUTES.find((route) => route.name === name)?.operation, stub] as const,
     ),
     [getPrometheusMetrics, () => fake.metricsText()],
-    [downloadBackup, (call) => fake.backupFile(passphrase(call))],
     [
       getReadiness,
       async (call: Call<{ verbose?: string }>) => {

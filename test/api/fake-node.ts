@@ -363,9 +363,6 @@ export interface FakeNode extends AddressServices, FakeParty {
   invite(request: InviteRequest): Promise<ResultOf<'POST /v1/invitations'>>;
   invitations(): Promise<ResultOf<'GET /v1/invitations'>>;
   revokeInvitation(id: string): Promise<void>;
-  backup(passphrase: Uint8Array): Promise<ResultOf<'POST /v1/backup'>>;
-  backupFile(passphrase: Uint8Array): Promise<AsyncIterable<Uint8Array>>;
-  keepBackup(createdAt: string): Promise<void>;
   config(): ResultOf<'GET /v1/config'>;
   settingsEverywhere(): ResultOf<'GET /v1/config/diff'>;
   metrics(): readonly BackendMetrics[];
@@ -474,7 +471,7 @@ export function fakeNode(): FakeNode {
         unchecked: 0,
       },
       versions: { '0.1.0': 3 },
-      backup: { createdAt: null, missing: [], outdated: [] },
+      backup: { missing: [] },
       restBlockedBy: [],
       components: [HEALTH],
       warnings: [sentenceOf(FEW_VOTERS)],
@@ -601,17 +598,6 @@ export function fakeNode(): FakeNode {
     importPrivateKey: async (request) => note('importPrivateKey', [request], KEY),
     importKey: async (request) =>
       note('importKey', [request], { state: 'waiting', waitingFor: [], key: null }),
-    backup: async (passphrase) =>
-      note('backup', [Buffer.from(passphrase).toString()], {
-        peerId: 'ann',
-        cluster: 'lab',
-        createdAt: '2026-01-01T00:00:00.000Z',
-        shares: 1,
-        backup: 'AA==',
-      }),
-    backupFile: async (passphrase) =>
-      note('backupFile', [Buffer.from(passphrase).toString()], streamOf(Uint8Array.of(0xa4))),
-    keepBackup: async (createdAt) => note('keepBackup', [createdAt], undefined),
     resolve: async (address) => {
       if (!address.startsWith('ucxl://')) {
         throw new BzzzError('INVALID_ADDRESS', `invalid address "${address}"`);

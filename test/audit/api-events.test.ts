@@ -88,7 +88,6 @@ it('records no secrets from requests or responses, and no read-only calls', asyn
   const privateKey = '5e'.repeat(32);
   const peers = { participants: [PEER_B] };
   const requests: readonly [path: string, body: object][] = [
-    ['/v1/backup', { passphrase: secret }],
     ['/v1/setup/join', { invitation: secret }],
     ['/v1/sessions/join', { token: secret }],
     ['/v1/sign', { key: 'k', message: secret, encoding: 'utf8', share: secret }],

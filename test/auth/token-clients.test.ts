@@ -69,16 +69,11 @@ it('says where to run a command that a token from the environment cannot run', a
   expect(stderr).toMatch(/why: API tokens .*try: on the host itself, without BZZZ_TOKEN/s);
 });
 
-it.each([
-  'backup out.backup --passphrase-file SECRET',
-  'key import SECRET --public SECRET --name old --participants attic,cellar',
-])("`%s` does not send its secret to the token's host", async (line) => {
+it("`key import` does not send its secret to the token's host", async () => {
+  const line = 'key import SECRET --public SECRET --name old --participants attic,cellar';
   writeFileSync(file('secret'), 'five quite random words here', { mode: 0o600 });
   const events = h.auditEvents.length;
-  const { stderr } = await run(
-    line.replaceAll(/SECRET|out\.backup/g, (name) => file(name.toLowerCase())),
-    { BZZZ_TOKEN: good },
-  );
+  const { stderr } = await run(line.replaceAll('SECRET', file('secret')), { BZZZ_TOKEN: good });
   expect(stderr).toMatch(/is restricted to .*was not sent .*without BZZZ_TOKEN/s);
   // The host audits every such request that it refuses.
   expect(h.auditEvents).toHaveLength(events);

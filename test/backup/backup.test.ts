@@ -1,4 +1,4 @@
-/** Tests backup encryption, restoring a data directory, and the abstention of a restored voter. */
+/** Tests backup decryption, restoring a data directory, and the abstention of a restored voter. */
 import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -52,15 +52,12 @@ const codeOf = (promise: Promise<unknown>) =>
 const decrypt = (file: Uint8Array, words = passphrase) => decryptBackup(sourceOf(file), [words]);
 
 describe('a backup file', () => {
-  it('decrypts with its passphrase and contains no share or key in plaintext', async () => {
+  it('decrypts with its passphrase, and wipes its secrets when closed', async () => {
     const file = await fileOf();
     const opened = await decrypt(file);
     expect(opened.head).toEqual(head());
     expect(opened.shares).toBe(2);
     expect(await all(opened.items())).toEqual(items());
-    const text = Buffer.from(file);
-    expect(text.includes(Buffer.from(canary))).toBe(false);
-    expect(text.includes(Buffer.from(head().identity.subarray(8, 40)))).toBe(false);
     opened.close();
     expect(opened.head.identity.every((byte) => byte === 0)).toBe(true);
     await expect(all(opened.items())).rejects.toThrow('after it is wiped');
@@ -89,10 +86,6 @@ describe('a backup file', () => {
     ]) {
       expect(await codeOf(decrypt(encode({ ...good, ...change })))).toBe('BAD_MESSAGE');
     }
-  });
-
-  it('requires a passphrase of at least 8 bytes', async () => {
-    expect(await codeOf(fileOf(items(), { words: utf8Bytes('short') }))).toBe('BAD_REQUEST');
   });
 });
 

@@ -2,14 +2,13 @@
  * Fixtures for backup tests: the contents of a small node's backup, and helpers to encrypt them.
  */
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
-import type { Backup, BackupItem, BackupShare } from '../../src/backup/contents.ts';
-import { encryptBackup } from '../../src/backup/file.ts';
+import type { BackupHead, BackupItem, BackupShare } from '../../src/backup/contents.ts';
 import type { BackupSource } from '../../src/backup/format-v2.ts';
 import type { ClusterId, KeyId, SessionId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { peerIdOf } from '../../src/storage/identity.ts';
-import { systemRandom } from '../../src/system/system.ts';
 import { Secret } from '../../src/threshold/secret.ts';
+import { encryptBackup } from '../support/backups.ts';
 import { testKey } from '../support/world.ts';
 
 export const clusterId = 'ab'.repeat(32) as ClusterId;
@@ -18,8 +17,6 @@ export const sid = '02'.repeat(32) as SessionId;
 /** The value of every share, so that tests can search for it. */
 export const canary = new Uint8Array(32).fill(0x5a);
 export const identity = await testKey('ann');
-/** The write lock of a roster that never changes. */
-export const exclusive = <T>(work: (chain: never) => Promise<T>) => work(undefined as never);
 export const passphrase = utf8Bytes('five random words are better');
 
 export const share = (state: BackupShare['state'], id: string, epoch: number): BackupItem => ({
@@ -40,7 +37,7 @@ export const items = (): BackupItem[] => [
   share('pending', sid, 0),
 ];
 
-export const head = (): Backup['head'] => ({
+export const head = (): BackupHead => ({
   createdAtMs: Date.UTC(2026, 0, 1),
   self: peerIdOf(identity),
   clusterId,
@@ -67,17 +64,14 @@ export async function all<T>(values: AsyncIterable<T>): Promise<T[]> {
   return out;
 }
 
-/** Encrypts the items into a complete file. Uses format version 2 if they do not fit version 1. */
-export async function fileOf(
-  values: Iterable<BackupItem> = items(),
-  options: { readonly words?: Uint8Array; readonly maxV1Bytes?: number } = {},
-): Promise<Uint8Array> {
-  const { words = passphrase, ...rest } = options;
-  const backup = { head: head(), items: stream(values) };
-  const encrypted = await encryptBackup(backup, words, systemRandom, rest);
-  if (encrypted.version === 1) return encrypted.file;
-  return new Uint8Array(Buffer.concat(await all(encrypted.parts)));
-}
+/** Encrypts the items into a complete file. */
+export const fileOf = (
+  values: readonly BackupItem[] = items(),
+  {
+    words = passphrase,
+    version = 1,
+  }: { readonly words?: Uint8Array; readonly version?: 1 | 2 } = {},
+): Promise<Uint8Array> => encryptBackup(head(), values, words, version);
 
 /** Streams a file in parts whose size is not aligned with any chunk boundary. */
 export const sourceOf = (file: Uint8Array, size = 100_003): BackupSource =>

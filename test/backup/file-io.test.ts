@@ -6,7 +6,7 @@ import { chmod, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { checkReadable, fileSource, writeBackup } from '../../src/backup/file-io.ts';
+import { checkReadable, fileSource, writeVerified } from '../../src/backup/file-io.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import {
@@ -30,9 +30,9 @@ const fat: FileCalls = { ...fileCalls, link: failing('EPERM'), chmod: failing('E
 
 const PARTS = [utf8Bytes('one '), utf8Bytes('two')];
 const write = (calls: FileCalls, check = async () => 'fine') =>
-  writeBackup({ path: join(dir, 'b'), parts: stream(PARTS), check }, calls);
+  writeVerified({ path: join(dir, 'b'), parts: stream(PARTS), check }, calls);
 
-describe('writeBackup', () => {
+describe('writeVerified', () => {
   it.each([
     ['an ordinary disk', fileCalls],
     ['a FAT drive', fat],
@@ -78,14 +78,14 @@ describe('writeBackup', () => {
       throw new Error('broke off');
     })();
     const path = join(dir, 'b');
-    const work = writeBackup({ path, parts: broken, check: async () => 'fine' });
+    const work = writeVerified({ path, parts: broken, check: async () => 'fine' });
     await expect(work).rejects.toThrow('broke off');
     expect(await readdir(dir)).toEqual([]);
   });
 
   it('names the path that it cannot write', async () => {
     const path = join(dir, 'nowhere', 'b');
-    const work = writeBackup({ path, parts: stream(PARTS), check: async () => 'fine' });
+    const work = writeVerified({ path, parts: stream(PARTS), check: async () => 'fine' });
     await expect(work).rejects.toMatchObject({
       code: 'DISK_FAILED',
       message: `cannot write ${path}`,

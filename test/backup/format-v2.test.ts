@@ -51,13 +51,13 @@ describe('rechunk', () => {
 });
 
 describe('a version 2 backup', async () => {
-  const file = await fileOf(many(), { maxV1Bytes: MIB });
+  const file = await fileOf(many(), { version: 2 });
   const begin = file.length - Math.floor(file.length / CHUNK) * CHUNK;
   const headerLength = 2 + new DataView(file.buffer).getUint16(0);
   const chunk = (i: number) =>
     file.subarray(headerLength + i * CHUNK, headerLength + (i + 1) * CHUNK);
 
-  it('is used when the contents do not fit version 1, and round-trips', async () => {
+  it('is read in several chunks', async () => {
     expect(file.length).toBeGreaterThan(3 * MIB);
     expect(begin).toBeGreaterThan(0);
     const opened = await decrypt(file);

@@ -1,4 +1,5 @@
 /** The identity, TLS key, recovery list and tokens survive a host seal and a backup. */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,10 +22,12 @@ import type { KeyValue } from '../../src/base/ports.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
 import { RECOVERY_TABLE } from '../../src/mpc/protection/protection.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
+import { readHostKey } from '../../src/storage/host-keys.ts';
 import { loadPeerId } from '../../src/storage/identity.ts';
 import { keySource } from '../../src/storage/shares.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
-import { admin, firstList } from '../access/support.ts';
+import { admin, CLUSTER, firstList } from '../access/support.ts';
+import { clientItems } from '../support/backups.ts';
 import { quietLogger as log, memoryKeyValue, testClock } from '../support/world.ts';
 import { head, identity, items, keyId, stream } from './contents.ts';
 import { openLists } from './lists.ts';
@@ -66,7 +69,6 @@ async function openHost(restored?: HostState) {
     accessLists,
     rosterAnchor: () => undefined,
     config,
-    random,
     log,
   });
   const create = async (name: string, may = READ) =>
@@ -75,7 +77,16 @@ async function openHost(restored?: HostState) {
 }
 
 const sealed = async () => decodeHostState(await host.reader.encoded());
-const backedUp = () => hostStateOfBackup({ head: head(), items: () => host.reader.backupItems() });
+async function backedUp(): Promise<HostState> {
+  const tlsKey = (await readHostKey(host.paths, 'httpKey')) ?? null;
+  const settings = { BZZZ_HTTP_LISTEN: config.httpListen };
+  const rows = await clientItems(
+    host.store,
+    { ...head(), clusterId: CLUSTER },
+    { tlsKey, settings },
+  );
+  return hostStateOfBackup({ head: head(), items: () => stream(rows) });
+}
 
 it.each([
   ['a host seal', sealed],
@@ -137,7 +148,7 @@ it('fits a full table of tokens with three key scopes', async () => {
   expect((await sealed()).tokens).toHaveLength(LIMITS.tokens);
 });
 
-it('leaves the largest tokens out of a full host seal, but not out of a backup', async () => {
+it('leaves the largest tokens out of a full host seal', async () => {
   const may = Array(32).fill({ scope: 'write', address: 'x'.repeat(LIMITS.addressBytes) });
   for (let n = 1; n < LIMITS.tokens; n++) await host.create(`large-${n}`, may);
   const [id] = (await host.create('small')).split('.');
@@ -145,10 +156,9 @@ it('leaves the largest tokens out of a full host seal, but not out of a backup',
   expect(state.tokens.map(([key]) => key)).toContain(id);
   expect(host.reader.omittedTokens).toBe(LIMITS.tokens - state.tokens.length);
   expect(restoreWarnings(state, config).join()).toContain('did not fit');
-  expect((await backedUp()).tokens).toHaveLength(LIMITS.tokens);
 });
 
-it('restores the recovery list in data format 3', async () => {
+it('restores the recovery list', async () => {
   const list = encode([{ peerId: head().self, recipient: 'age1', passKey: 'bzzzpass1' }]);
   await host.store.sub(RECOVERY_TABLE).put('list', list);
   const { store } = await openHost(await sealed());
@@ -171,10 +181,6 @@ it('saves the access list', async () => {
   const list = firstList([admin('lead')]);
   await host.accessLists.install(list);
   expect((await sealed()).accessList).toEqual(encodeSignedList(list));
-  const copy = memoryKeyValue();
-  for await (const item of host.reader.backupItems())
-    if ('row' in item) await copy.sub(item.table).put(...item.row);
-  expect(await openLists(copy)).toMatchObject({ mode: 'suspended', current: { hash: list.hash } });
   for (const state of [await sealed(), await backedUp()]) {
     expect(restoreWarnings(state, config)).toEqual([
       expect.stringContaining('users cannot log in'),

@@ -4,27 +4,19 @@
  * fork.
  */
 import { afterEach, expect, it } from 'vitest';
-import { collect } from '../../src/backup/collect.ts';
 import { forever, restoreDisk, TestCluster, type TestNode, until } from '../mpc/service/cluster.ts';
-import { memoryKeyValue, testClock } from '../support/world.ts';
-import { exclusive, head, identity } from './contents.ts';
+import { backupItems } from '../support/backups.ts';
+import { memoryKeyValue } from '../support/world.ts';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 /** Builds the disk of a restored node. The shares keep their existing encryption. */
-async function restored({ disk, deps, peerId }: TestNode): Promise<Map<string, Uint8Array>> {
+async function restored({ disk, deps }: TestNode): Promise<Map<string, Uint8Array>> {
   const next = new Map([...disk].filter(([key]) => key.startsWith('shares!')));
-  const { items } = collect({
-    store: memoryKeyValue(disk),
-    keystore: deps.keystore,
-    boot: 1,
-    clock: testClock(),
-    roster: { self: peerId, view: deps.roster(), exclusive },
-    files: { key: identity, genesis: { bytes: head().genesis } as never },
-  });
+  const items = await backupItems(memoryKeyValue(disk), deps.keystore);
   const store = memoryKeyValue(next);
-  for await (const item of items) if ('row' in item) await store.sub(item.table).put(...item.row);
+  for (const item of items) if ('row' in item) await store.sub(item.table).put(...item.row);
   return next;
 }
 

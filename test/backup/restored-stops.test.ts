@@ -6,8 +6,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { collect } from '../../src/backup/collect.ts';
-import { decryptBackup, encryptBackup } from '../../src/backup/file.ts';
+import { decryptBackup } from '../../src/backup/file.ts';
 import { restoreBackup } from '../../src/backup/restore.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -16,25 +15,15 @@ import { type KeySource, keyFile, passphraseFile } from '../../src/mpc/keys/keyf
 import { Keystore } from '../../src/mpc/keys/keystore.ts';
 import { rotateKek } from '../../src/mpc/keys/rotate-kek.ts';
 import { StoppedKeys } from '../../src/mpc/keys/stopped-keys.ts';
-import type { RosterView } from '../../src/roster/types.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
 import { peerIdOf } from '../../src/storage/identity.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
 import { Secret } from '../../src/threshold/secret.ts';
+import { backupItems } from '../support/backups.ts';
 import { equalSecrets } from '../support/secret.ts';
-import { memoryKeyValue, testClock } from '../support/world.ts';
-import {
-  all,
-  canary,
-  clusterId,
-  exclusive,
-  head,
-  identity,
-  keyId,
-  passphrase,
-  sourceOf,
-} from './contents.ts';
+import { memoryKeyValue } from '../support/world.ts';
+import { canary, clusterId, fileOf, identity, keyId, passphrase, sourceOf } from './contents.ts';
 
 expect.addEqualityTesters([equalSecrets]);
 
@@ -90,17 +79,7 @@ it('stopped keys stay stopped when the store is reopened', async () => {
 
 it('stopped keys stay stopped after a restore from backup', async () => {
   const { keystore } = await openKeys(store, source);
-  const backup = collect({
-    store,
-    keystore,
-    boot: 7,
-    clock: testClock(),
-    roster: { self, view: { clusterId, clusterName: 'lab' } as RosterView, exclusive },
-    files: { key: identity, genesis: { bytes: head().genesis } as never },
-  });
-  const encrypted = await encryptBackup(backup, passphrase, random);
-  if (encrypted.version !== 2) throw new Error('form 1 has no way to say it');
-  const file = new Uint8Array(Buffer.concat(await all(encrypted.parts)));
+  const file = await fileOf(await backupItems(store, keystore), { version: 2 });
 
   const paths = await prepareDataDir(join(home, 'data'));
   const next = keyFile(paths.shareKey, random);

@@ -83,8 +83,6 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/backends/:component': body((n) => ({ backend: 'hybrid', percent: n % 100 })),
   'POST /v1/backends/:component/isolate': plain,
   'POST /v1/backends/rollback': body((n) => ({ component: `component-${n}` })),
-  'POST /v1/backup': body((n) => ({ passphrase: hex(n) })),
-  'POST /v1/backup/kept': body((n) => ({ createdAt: time(n) })),
   'GET /v1/ca': plain,
   'POST /v1/ca': body((n) => ({
     name: `ca-${n}`,

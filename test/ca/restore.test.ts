@@ -1,6 +1,5 @@
 /** Managed CAs in backups and snapshots, and the hosts that join after a restore. */
 import { describe, expect, it } from 'vitest';
-import { caItems } from '../../src/backup/authorities.ts';
 import { decryptBackup } from '../../src/backup/file.ts';
 import { CaImporter, caEntries, caPart } from '../../src/backup/snapshot/authorities.ts';
 import type { Entry } from '../../src/backup/snapshot/format.ts';
@@ -96,19 +95,9 @@ describe('a snapshot', () => {
 });
 
 describe('a backup', () => {
-  it('has the list that was signed during its scan', async () => {
-    const lab = await Lab.open();
-    const [a] = lab.hosts;
-    const items = caItems({ ...a.deps.kv, sub: () => a.deps.kv }, a.ca.state);
-    await items.next();
-    const { list } = await lab.run(lab.revoke(a, ['aa']));
-    const row = [ROWS.list(lab.key.keyId, list.id), list.encoded];
-    expect(await all(items)).toContainEqual({ table: CA_TABLE, row });
-  });
-
   it('has room for the largest list', async () => {
     const item = { table: CA_TABLE, row: ['list', new Uint8Array(CA_LIMITS.listBytes)] } as const;
-    const backup = await decryptBackup(sourceOf(await fileOf([item], { maxV1Bytes: 0 })), [
+    const backup = await decryptBackup(sourceOf(await fileOf([item], { version: 2 })), [
       passphrase,
     ]);
     expect(await all(backup.items())).toHaveLength(1);

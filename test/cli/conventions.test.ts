@@ -122,8 +122,7 @@ describe('a command that cannot be undone', () => {
   it('key forget asks only if it would erase a retained share', async () => {
     const forget = () => run(['key', 'forget', 'release'], { terminal: true, input: 'no\n' });
     expect((await forget()).code).toBe(0);
-    const backups = { state: 'current', needed: [] } as const;
-    const counts = { state: 'healthy', verified: 1, spare: 0, holders: [], backups } as const;
+    const counts = { state: 'healthy', verified: 1, spare: 0, holders: [] } as const;
     serveKey({ ...KEY, status: 'public', redundancy: { ...counts, retainedFor: [PEER_B] } });
     const { code, stderr } = await forget();
     expect([code, h.node.calls.length]).toEqual([2, 1]);

@@ -22,7 +22,6 @@ it('a key with too few holders in the cluster is not shown as active, and has a 
   const redundancy: KeyView['redundancy'] = {
     ...{ state: 'unusable', verified: 1, spare: -1 },
     holders: [{ peerId: PEER_B, share: 'unknown', problem: 'removed' }],
-    backups: { state: 'none', needed: [] },
     remedy: { action: 'recover-roster', hosts: [], on: [], text: 'invite shelf' },
   };
   expect(keyText(context, { ...KEY, redundancy }, left, true)).toMatch(
@@ -59,7 +58,6 @@ it.each([
   }));
   const redundancy: KeyView['redundancy'] = {
     ...{ state: 'unusable', verified: 1, spare: -1, holders: [] },
-    backups: { state: 'none', needed: [] },
     protection: { state: 'needs-refresh', unlisted: [], mismatched: [], unsealed: [] },
   };
   expect(keyText(context, { ...KEY, parties, redundancy }, ALL, true)).toContain(command);

@@ -25,8 +25,8 @@ it('`status` has a note only if a host keeps the election from resting', async (
 
 it('`status` prints a remedy once, and keeps the warnings apart in JSON', async () => {
   const warningDetails = [
-    warning('backup', 'a: b', 'run x'),
-    { ...warning('backup', 'c', 'run y'), id: 'from-a-later-release' },
+    warning('no-snapshot', 'a: b', 'run x'),
+    { ...warning('no-snapshot', 'c', 'run y'), id: 'from-a-later-release' },
     warning('no-backup', 'd', 'run x'),
   ];
   const warnings = warningDetails.map(sentenceOf);

@@ -30,7 +30,6 @@ const run = (line: string) =>
   inProcess(line.split(' '), { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
 
 it.each([
-  'backup - --passphrase-file pass',
   'audit archive - --before 1d',
   'bundle --out -',
   'key share release --out -',

@@ -222,12 +222,12 @@ describe('the summary of status', () => {
 describe('the text of status', () => {
   const textWith = async (more: Partial<StatusResponse>): Promise<string> =>
     statusText({ ...(await h.node.status()), ...more } as StatusResponse, []);
-  const backup = { createdAt: null, missing: [], outdated: [], snapshotAt: '2026-03-01' };
 
-  it('reports no backup only if snapshots do not cover the shares either', async () => {
-    expect(await textWith({ backup })).toMatch(/^backup +covered by snapshots$/m);
-    expect(await textWith({ backup: { ...backup, missing: ['ca'] } })).toMatch(/^backup +none$/m);
-    expect(await textWith({ backup, components: [] })).not.toContain('backup');
+  it('reports the newest snapshot, or that shares are in none', async () => {
+    const backup = { missing: [], snapshotAt: '2026-03-01' };
+    expect(await textWith({ backup })).toMatch(/^snapshot +2026-03-01$/m);
+    expect(await textWith({ backup: { missing: ['ca'] } })).toMatch(/^snapshot +none$/m);
+    expect(await textWith({ backup: { missing: [] } })).not.toContain('snapshot');
   });
 
   it('counts the pending approvals of each kind', async () => {
@@ -248,7 +248,7 @@ describe('the text of status', () => {
 
   it('prints a remaining step once, although the warnings repeat it', async () => {
     const steps = [{ hosts: ['attic'], text: 'unlock it', command: null }];
-    const warningDetails = [...stepWarnings(steps), warning('backup', 'sad', 'smile')];
+    const warningDetails = [...stepWarnings(steps), warning('no-snapshot', 'sad', 'smile')];
     const warnings = warningDetails.map(sentenceOf);
     expect(warnings[0]).toBe('step 1 of 1, on attic: unlock it');
     const text = await textWith({ steps, warnings, warningDetails });

@@ -1,10 +1,12 @@
 /**
  * Restores a host from its backup after disk loss, and checks that an outdated share is not used.
  */
-import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
+import { backUp } from '../support/backups.ts';
+import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 
@@ -27,13 +29,6 @@ const active = (name: string, node = cluster.node(2)) =>
     return key.status === 'active' ? key : undefined;
   });
 
-interface Backups {
-  readonly missing: readonly string[];
-  readonly outdated: readonly string[];
-}
-const backupsOn = async (node: TestNode) =>
-  (await node.get<{ backup: Backups }>('/v1/status')).backup;
-
 /** Waits until `status`, the web UI and `doctor` report these findings and no others. */
 async function reports(node: TestNode, ids: readonly string[], text = /^/): Promise<void> {
   const look = async () => {
@@ -51,30 +46,17 @@ async function reports(node: TestNode, ids: readonly string[], text = /^/): Prom
   await until(`${node.name} reports ${ids.join()}`, look, 60_000, 250);
 }
 
-const TWO_HOURS_LATER = {
-  NODE_OPTIONS: `--import ${join(projectRoot, 'test/support/clock-shift.mjs')}`,
-  TEST_CLOCK_SHIFT_MS: '7200000',
-};
-
 describe('backup and restore', () => {
   it('after disk loss, a restored host has its identity and signs, but does not vote', async () => {
     const lost = cluster.node(2);
     await active('main');
     await active('spare');
     await reports(lost, ['no-backup'], /shares of 2 keys and has no backup/);
-    await cluster.founder.json(['config', 'set', 'node.ignore_warnings', 'no-backup']);
-    await reports(cluster.founder, []);
-    await lost.json(['key', 'stop', 'spare']);
-    const made = await lost.json<{ peerId: string; shares: number }>([
-      ...['backup', file('third.backup'), ...credentials()],
-    ]);
-    expect(made).toMatchObject({ peerId: lost.peerId, shares: 2 });
-    expect(statSync(file('third.backup')).mode & 0o777).toBe(0o600);
-    const again = await lost.cli(['backup', file('third.backup'), ...credentials()]);
-    expect(again.code).toBe(8);
-    await reports(lost, ['key-backups'], /key main cannot be restored .* on n1, n2/);
-    await cluster.node(1).json(['backup', file('second.backup'), ...credentials()]);
+    for (const node of cluster.nodes)
+      await node.json(['config', 'set', 'node.ignore_warnings', 'no-backup']);
     await reports(lost, []);
+    await lost.json(['key', 'stop', 'spare']);
+    await backUp(lost, file('third.backup'), file('passphrase'));
     await lost.kill();
     rmSync(lost.dataDir, { recursive: true });
     await reports(
@@ -95,6 +77,7 @@ describe('backup and restore', () => {
     expect(restored.peerId).toBe(lost.peerId);
     await lost.start();
     await cluster.meshed();
+    await lost.json(['config', 'set', 'node.ignore_warnings', 'no-backup']);
     // Both other holders must confirm a restored key first.
     await active('main');
     await cluster.node(1).kill();
@@ -129,29 +112,11 @@ describe('backup and restore', () => {
     expect(readFileSync(lost.logFile, 'utf8')).not.toContain('the receiving host does not support');
   });
 
-  it('every host warns that its backup is outdated after a refresh', async () => {
-    const lost = cluster.node(2);
-    await cluster.meshed();
-    expect(await backupsOn(lost)).toMatchObject({ missing: [], outdated: [] });
-    await cluster.founder.json(['key', 'refresh', 'main']);
-    await until('the next epoch', async () => (await active('main')).epoch === 1);
-    expect(await backupsOn(lost)).toMatchObject({ missing: ['main'], outdated: [] });
-    await lost.kill('SIGTERM');
-    await lost.start(TWO_HOURS_LATER);
-    await until('the others hear of it', async () => {
-      const { outdated } = await backupsOn(cluster.founder);
-      return outdated.includes(lost.peerId);
-    });
-    // Gossip can relay the announcement before the hosts connect. Until then, n3 counts as offline.
-    await expect
-      .poll(async () => (await cluster.founder.cli(['status'])).stdout)
-      .toMatch(
-        /warning .*the last backup of n3 does not contain the current key shares or rules: .*on each affected host/,
-      );
-  });
-
   it('restoring an outdated backup does not silently revive an old epoch', async () => {
     const lost = cluster.node(2);
+    await cluster.meshed();
+    await cluster.founder.json(['key', 'refresh', 'main']);
+    await until('the next epoch', async () => (await active('main')).epoch === 1);
     await lost.kill();
     const credentialsOf = [file('third.backup'), ...credentials()];
     expect((await lost.cli(['restore', ...credentialsOf])).code).toBe(8);

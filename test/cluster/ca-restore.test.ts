@@ -1,10 +1,12 @@
 /** Managed CAs survive the loss of a host, and then of the site. The tests are consecutive stages. */
+
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
 import { testCsr } from '../ca/support.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';
 
@@ -57,7 +59,7 @@ beforeAll(async () => {
     WAIT_MS,
   );
   writeFileSync(at('pass'), 'five random words', { mode: 0o600 });
-  await c.json(args('backup @c.backup --passphrase-file @pass'));
+  await backUp(c, `${cluster.home}/c.backup`, `${cluster.home}/pass`);
   const crl = await revoke('tls', serial);
   writeFileSync(at('tls.crl'), crl);
   writeFileSync(at('tls.pem'), pemText('revocation list', crl));

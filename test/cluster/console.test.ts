@@ -283,7 +283,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await go(href(''));
     await card('Warnings').waitFor();
     const warnings = await card('Warnings').locator('code, pre').allTextContents();
-    expect(warnings.filter((text) => text.startsWith('bzzz backup'))).toHaveLength(1);
+    expect(warnings.filter((text) => text.startsWith('bzzz recovery --help'))).toHaveLength(1);
     await page
       .locator('.headline .warn', { hasText: /All 3 keys can sign or decrypt, \d+ warn/ })
       .waitFor();

@@ -1,9 +1,11 @@
 /** Tests that every host reports a damaged or missing share, and that the printed remedies work. */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import type { DiagnosisResponse, StatusResponse } from '../../src/schemas/schemas.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { loseShare } from '../support/lost-share.ts';
 
@@ -13,8 +15,6 @@ let second: TestNode;
 let keyId: string;
 
 const file = (name: string): string => join(cluster.founder.home, name);
-const backUp = (node: TestNode, name: string) =>
-  node.cli(['backup', file(name), '--passphrase-file', file('pass')]);
 const commandIn = (text: string): string[] =>
   /`(?:sudo )?bzzz (.*?)`/.exec(text)?.[1]?.split(' ') ?? [];
 const show = (node: TestNode) => node.get<KeyView>('/v1/keys/main');
@@ -53,7 +53,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-it('one flipped bit is reported by all hosts, and blocks neither a backup nor a refresh', async () => {
+it('one flipped bit is reported by all hosts, and does not block a refresh', async () => {
   await loseShare(victim, keyId, 'damage');
   await allVerify(2);
   expect((await show(victim)).status).toBe('lost');
@@ -62,10 +62,6 @@ it('one flipped bit is reported by all hosts, and blocks neither a backup nor a 
       `the share of key main on ${victim.name} is damaged: run \`bzzz key repair main ${victim.name}\``,
     );
   }
-  const partial = await backUp(victim, 'partial');
-  expect(partial.code).toBe(1);
-  expect(partial.stdout).toMatch(/^shares +1\n.*\nkey +other \(epoch 0\)\n$/m);
-  expect(partial.stderr).toContain('the backup lacks the corrupt share of key main');
   await second.json(['key', 'refresh', 'main']);
   await allVerify(3);
 });
@@ -73,30 +69,21 @@ it('one flipped bit is reported by all hosts, and blocks neither a backup nor a 
 it('a missing share is repaired by the command that another host prints', async () => {
   await loseShare(victim, keyId);
   await allVerify(2);
-  const { code, stderr } = await backUp(victim, 'without');
-  expect(code).toBe(0);
-  expect(stderr).toContain('key main has no current share in this backup: keep the previous');
   const { findings } = await second.get<DiagnosisResponse>('/v1/doctor');
   const remedy = findings.find(({ id }) => id === 'key-share')?.remedy ?? '';
   await second.json(commandIn(remedy));
   await allVerify(3);
 });
 
-it('a backup warns until the newest backups could restore the key', async () => {
-  expect((await backUp(second, 'first')).stderr).toMatch(/key main cannot be restored from/);
-  expect(await backUp(victim, 'second')).toMatchObject({ code: 0, stderr: '' });
-  expect((await victim.cli(['key', 'show', 'main'])).stdout).toMatch(
-    /^backups +can restore the key/m,
-  );
-});
-
 it('with two shares gone, a failed repair names the recovery that works', async () => {
+  await backUp(second, file('first'), file('pass'));
+  await backUp(victim, file('second'), file('pass'));
   await Promise.all([victim, second].map((node) => loseShare(node, keyId)));
   await allVerify(1);
   const { stderr } = await second.cli(['key', 'repair', 'main', victim.name]);
-  const remedy = /try: run `sudo bzzz key recover main --participants n1,n2,n3`.*--from FILE/;
+  const remedy = /try: .*`sudo bzzz key recover main --participants HOST,... --from FILE`/;
   expect(stderr, stderr).toMatch(remedy);
-  const command = [...commandIn(stderr), '--yes', 'main'];
+  const command = ['key', 'recover', 'main', '--participants', 'n1,n2,n3', '--yes', 'main'];
   const backups = new Map([
     [second, 'first'],
     [victim, 'second'],

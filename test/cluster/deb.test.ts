@@ -1,4 +1,5 @@
 /** The Debian package: its contents, and the installation, upgrade and removal of the service. */
+
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -6,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { backUpService } from '../support/backups.ts';
 import { run, until } from '../support/cluster.ts';
 import { guide, steps } from '../support/pages.ts';
 import { noScratchSystem } from '../support/scratch-system.ts';
@@ -166,8 +168,6 @@ describe.skipIf(reason !== undefined)('the service', () => {
     expect(readable.length).toBeGreaterThan(10);
     for (const path of readable) expect((await host.ask(path)).code, path).toBeLessThan(500);
     expect((await host.ask('/metrics')).text).toContain('bzzz_info');
-    const passphrase = 'correct horse battery';
-    expect((await host.ask('/v1/backup', 'POST', { passphrase })).code).toBe(200);
     host.signal('SIGHUP');
     host.signal('SIGUSR1');
     await until('the configuration is read again', async () =>
@@ -237,7 +237,7 @@ describe.skipIf(reason !== undefined)('the service', () => {
     const { peerId } = await status();
     await host.sh(`${SUDO}
       mkdir -p /media/usb; cd /root; umask 077; echo "five random words" >backup.pass
-      ${steps('backup:make')}`);
+      ${backUpService('/media/usb/attic.backup', '/root/backup.pass')}`);
     expect(await host.stop()).toEqual([0, null]);
     await host.sh(`${SUDO}\n${steps('service:reset')}`);
     await host.start();

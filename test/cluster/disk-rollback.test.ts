@@ -2,11 +2,13 @@
  * Rolls back a host's disk, to a backup or to an earlier copy of its data directory, while the
  * cluster keeps writing. No version may be lost, and the other hosts must learn of the rollback.
  */
+
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { HistoryEntryView, PutResponse } from '../../src/schemas/schemas.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
@@ -91,7 +93,7 @@ it('no version is lost when a backup is restored, and that host refuses conditio
   const passphrase = join(cluster.home, 'passphrase');
   writeFileSync(passphrase, 'five random words are better\n', { mode: 0o600 });
   const backup = [join(cluster.home, 'host.backup'), '--passphrase-file', passphrase];
-  await host.json(['backup', ...backup]);
+  await backUp(host, join(cluster.home, 'host.backup'), passphrase);
   await expectSurvivesRollback('was salvaged or restored from a backup', async () => {
     rmSync(host.dataDir, { recursive: true });
     await host.json(['restore', ...backup]);

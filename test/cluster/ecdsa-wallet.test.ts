@@ -2,6 +2,7 @@
  * ECDSA keys as their users see them, on real daemons. Other implementations check the signatures:
  * OpenSSL, an EVM and a Bitcoin script interpreter. The fourth daemon ignores signing rules.
  */
+
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -20,6 +21,7 @@ import type { KeyView, SignResponse } from '../../src/mpc/api/responses.ts';
 import { openResult } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { members, typedMessage } from '../formats/ethereum-requests.ts';
 import { withApprovals } from '../support/approvals.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
 import { agree, type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
@@ -491,7 +493,7 @@ describe('with a fourth host that ignores signing rules', () => {
 
     const backup = [join(b.home, 'backup'), '--passphrase-file', join(b.home, 'passphrase')];
     writeFileSync(join(b.home, 'passphrase'), 'five random words are better\n', { mode: 0o600 });
-    await b.json(['backup', ...backup]);
+    await backUp(b, join(b.home, 'backup'), join(b.home, 'passphrase'));
     await b.kill();
     expect(await signs()).toContain(c.peerId);
     rmSync(b.dataDir, { recursive: true });

@@ -4,11 +4,13 @@
  *
  * `TEST_IDLE_SECONDS` sets the length of the first idle stage.
  */
+
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { DiagnosisResponse, StatusResponse } from '../../src/schemas/schemas.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { invitationIn } from '../support/lan-hosts.ts';
@@ -140,11 +142,8 @@ async function idle(name: string, seconds: number): Promise<void> {
   await stage(`${name} for ${seconds} s`);
 }
 
-async function backUp(node: TestNode, file: string): Promise<void> {
-  writeFileSync(join(node.home, 'pass'), 'five random words are better\n', { mode: 0o600 });
-  const filled = { '/media/usb/attic.backup': file, '/root/backup.pass': 'pass' };
-  await type(node, steps('backup:make', filled));
-}
+const acceptNoBackup = (node: TestNode): Promise<unknown> =>
+  node.json(['config', 'set', 'node.ignore_warnings', 'no-backup']);
 
 async function work(node: TestNode, message: string): Promise<void> {
   await node.json(['sign', 'release', '--message', message]);
@@ -162,12 +161,12 @@ it(
   1_000 * IDLE_SECONDS + 600_000,
 );
 
-it('after the first key, each host warns until it has a backup', async () => {
+it('after the first key, each host warns that it has no backup', async () => {
   await attic.json(['key', 'create', 'release', '--threshold', '2', '--parties', '3']);
   await work(attic, 'first');
   await stage('first key', () => NO_BACKUP);
-  for (const node of running()) await backUp(node, 'first.backup');
-  await stage('backup');
+  for (const node of running()) await acceptNoBackup(node);
+  await stage('accepted');
 });
 
 it('clean restarts leave no warning', async () => {
@@ -184,6 +183,8 @@ it('clean restarts leave no warning', async () => {
 });
 
 it('a restore causes one warning, which clears after the recommended steps', async () => {
+  writeFileSync(join(shed.home, 'pass'), 'five random words are better\n', { mode: 0o600 });
+  await backUp(shed, join(shed.home, 'first.backup'), join(shed.home, 'pass'));
   await shed.kill();
   rmSync(shed.dataDir, { recursive: true });
   await stage('disk lost', () => ({
@@ -193,6 +194,7 @@ it('a restore causes one warning, which clears after the recommended steps', asy
   }));
   await type(shed, 'bzzz restore first.backup --passphrase-file pass');
   await shed.start();
+  await acceptNoBackup(shed);
   const restored = (remedy: RegExp) => (node: TestNode) => ({
     findings: ['restored'],
     warnings: [remedy],
@@ -232,12 +234,8 @@ it('a replaced host leaves no warning', async () => {
   await cluster.meshed();
   const replace = steps('recovery:replace', { office: shed.name, shed: office.name });
   await Promise.all([attic, cellar].map((node) => type(node, replace, `${shed.name}\n`)));
-  await stage('reshared', (node) =>
-    node === office
-      ? NO_BACKUP
-      : { findings: ['backup'], warnings: [/does not contain the current shares/] },
-  );
-  for (const node of running()) await backUp(node, 'second.backup');
+  await stage('reshared', (node) => (node === office ? NO_BACKUP : {}));
+  await acceptNoBackup(office);
   await work(office, 'after the replacement');
   await stage('replaced');
 });

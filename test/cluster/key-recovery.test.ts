@@ -1,8 +1,10 @@
 /** Follows "Recover a key" in docs/how-to/recover.md with real daemons. */
+
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { loseShare } from '../support/lost-share.ts';
@@ -22,7 +24,7 @@ it('recovers a refreshed key from older backups, without a leader', async () => 
   for (const [name, node] of Object.entries({ attic, cellar })) {
     await until('the share is active', async () => (await keyOn(node)).status === 'active');
     writeFileSync(join(node.home, 'backup.pass'), 'five random words\n', { mode: 0o600 });
-    await type(node, `bzzz backup ${name}.backup --passphrase-file backup.pass`);
+    await backUp(node, join(node.home, `${name}.backup`), join(node.home, 'backup.pass'));
   }
   await type(attic, 'bzzz key refresh release');
   await until(
@@ -43,7 +45,7 @@ it('recovers a refreshed key from older backups, without a leader', async () => 
   await expect(type(attic, fromBackup)).rejects.toThrow(`is waiting for ${cellar.name}`);
   const printed = await type(cellar, recover, 'release\n');
   expect(printed).toMatch(
-    /policy +auto[\s\S]*is recovered: 2 of 2[\s\S]*key reshare[\s\S]*bzzz backup/,
+    /policy +auto[\s\S]*is recovered: 2 of 2[\s\S]*key reshare[\s\S]*bzzz snapshot save/,
   );
   expect(await cellar.post('/v1/decrypt', { key: 'release', ciphertext })).toMatchObject({
     plaintext,
@@ -70,7 +72,7 @@ it('waits for the other backup file if two hosts need one', async () => {
       async () => (await node.get<KeyView>('/v1/keys/release')).status === 'active',
     );
     writeFileSync(join(node.home, 'backup.pass'), 'five random words\n', { mode: 0o600 });
-    await type(node, `bzzz backup ${file}`);
+    await backUp(node, join(node.home, 'own.backup'), join(node.home, 'backup.pass'));
   }
   const { keyId } = await attic.get<KeyView>('/v1/keys/release');
   for (const node of [attic, cellar]) await loseShare(node, keyId);

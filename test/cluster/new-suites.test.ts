@@ -2,11 +2,13 @@
  * ECDSA and decryption keys: display, export, changes and backups. The tests are consecutive
  * stages of one cluster.
  */
+
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { KeyView, SignResponse } from '../../src/mpc/api/responses.ts';
 import { withApprovals } from '../support/approvals.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type TestNode } from '../support/cluster.ts';
 import { LONG_TIMEOUTS } from '../support/records.ts';
 
@@ -82,7 +84,7 @@ describe('ECDSA and decryption keys', () => {
   it('restores them from a backup', async () => {
     const [backup, pass] = [join(b.home, 'backup'), join(b.home, 'pass')];
     writeFileSync(pass, 'correct horse battery staple', { mode: 0o600 });
-    await b.json(['backup', backup, '--passphrase-file', pass]);
+    await backUp(b, backup, pass);
     await restart(b, async () => {
       rmSync(b.dataDir, { recursive: true });
       await b.json(['restore', backup, '--passphrase-file', pass]);

@@ -2,6 +2,7 @@
  * N1 on real daemons: no nonce commitment is used for two signature shares. The tests collect every
  * share that is sent while a disk is cloned and run twice, rolled back, or restored from a backup.
  */
+
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,6 +12,7 @@ import type { ClusterId } from '../../src/base/brands.ts';
 import { isTerminal } from '../../src/mpc/sessions/fold.ts';
 import type { SessionState } from '../../src/mpc/types.ts';
 import { untilActive } from '../support/active-key.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, TestNode, until } from '../support/cluster.ts';
 import { collectShares, tapped } from '../support/frames/frames.ts';
 import { freePort } from '../support/free-port.ts';
@@ -157,7 +159,7 @@ it('N1: no nonce is reused after a restore, while other hosts still have its com
   const passphrase = join(cluster.home, 'passphrase');
   writeFileSync(passphrase, 'five random words are better\n', { mode: 0o600 });
   const file = join(cluster.home, 'third.backup');
-  await c.json(['backup', file, '--passphrase-file', passphrase]);
+  await backUp(c, file, passphrase);
   await burst(cluster.nodes);
   await c.kill();
   rmSync(c.dataDir, { recursive: true });

@@ -2,9 +2,11 @@
  * Runs the commands in the docs verbatim, on hosts with the names that the docs use. The last tests
  * lose hosts and recover them as described in docs/how-to/restore.md.
  */
+
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { agree as agreeOn, type as typeOn } from '../support/doc-shell.ts';
 import { invitationIn } from '../support/lan-hosts.ts';
@@ -264,7 +266,8 @@ describe('lost hosts', () => {
     const onEach = (work: (name: Name) => Promise<unknown>) => Promise.all(NAMES.map(work));
     await onEach((name) => {
       writeFileSync(join(host(name).home, 'pass'), 'five random words\n', { mode: 0o600 });
-      return type(name, 'bzzz backup node.backup --passphrase-file pass');
+      const node = host(name);
+      return backUp(node, join(node.home, 'node.backup'), join(node.home, 'pass'));
     });
     await onEach((name) => host(name).kill());
     await onEach((name) => {

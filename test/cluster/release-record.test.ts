@@ -65,7 +65,7 @@ describe('a trial recording', async () => {
     expect(await record(projectRoot, '--out', out)).toMatchObject(refusal('must be a new folder'));
   });
 
-  testArchive(data);
+  testArchive(data, { fromSnapshot: true });
 });
 
 it.skipIf(isMissing('git'))('refuses uncommitted changes, and a recorded version', async () => {

@@ -127,7 +127,7 @@ it(
     process.stdout.write(
       `killed after ${movedAtKill} keys and ${seconds[0]} s; moved ${KEYS} keys in ${seconds[1]} s; load ${loadavg()[0]}\n`,
     );
-    expect(printed).toMatch(/snapshot save.*`bzzz backup` on n1, n2, n4/);
+    expect(printed).toMatch(/lack the new shares.*snapshot save/);
     expect(printed).toContain('1 key could not be moved');
     // The requester's command waits for its daemon to return.
     expect(await requested).toMatch(/n3 will be removed from the cluster first[^$]*snapshot save/);

@@ -1,4 +1,5 @@
 /** Runs `restore` and `snapshot restore` with bad input, on a full disk, and killed at each step. */
+
 import { createHash, randomBytes } from 'node:crypto';
 import {
   cpSync,
@@ -32,6 +33,7 @@ import { loadIdentity, loadPeerId } from '../../src/storage/identity.ts';
 import { keySource } from '../../src/storage/shares.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
+import { backUp } from '../support/backups.ts';
 import { bzzzPath, Cluster, projectRoot, run, type TestNode } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';
 import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
@@ -93,7 +95,7 @@ beforeAll(async () => {
   await a.json(['put', 'notes/large', '--file', file('large')]);
   writeFileSync(file('pass'), 'a long enough passphrase', { mode: 0o600 });
   await a.json(['snapshot', 'save', file('lab.snap')]);
-  await a.json(['backup', file('n1.backup'), '--passphrase-file', file('pass')]);
+  await backUp(a, file('n1.backup'), file('pass'));
   expect((await bzzz(a.dataDir, `${SNAPSHOT} --force`)).stderr).toMatch(/locked by another/);
   await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
   for (const name of readdirSync(a.dataDir))

@@ -1,9 +1,11 @@
 /** A restore as an API client sees it: its token and certificate work again after `bzzz resume`. */
+
 import { rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
@@ -33,7 +35,7 @@ beforeAll(async () => {
   ca = (await node.get<{ certificate: string }>('/v1/certificate')).certificate;
   findKeys = hostKeyFinder(node.dataDir);
   writeFileSync(join(node.home, 'pass'), 'five random words', { mode: 0o600 });
-  await type(node, 'bzzz backup host.backup --passphrase-file pass');
+  await backUp(node, join(node.home, 'host.backup'), join(node.home, 'pass'));
 });
 afterAll(() => cluster?.stop());
 

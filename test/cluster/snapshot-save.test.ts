@@ -1,4 +1,5 @@
 /** `snapshot save` with real daemons, including the failures that must leave a previous file intact. */
+
 import { randomBytes } from 'node:crypto';
 import {
   copyFileSync,
@@ -14,6 +15,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { openSnapshot } from '../../src/backup/snapshot/read.ts';
 import { inProcess, type Ran } from '../cli/harness.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, type RunResult, run, until } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';
 import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
@@ -133,7 +135,7 @@ it.skipIf(whyNoDisk() !== undefined)('changes nothing on a full disk', async () 
 
 it("signs offline with one backup and another holder's recovery key", async () => {
   writeFileSync(at('pass'), 'correct horse battery', { mode: 0o600 });
-  await succeed('backup @n1.backup --passphrase-file @pass');
+  await backUp(cluster.founder, at('n1.backup'), at('pass'));
   await succeed('offline sign release --from @n1.backup --passphrase-file @pass -i @n2.key -', {
     input: 'hello',
   });

@@ -2,6 +2,7 @@
  * Runs the commands of docs/how-to/tpm.md on the Debian package, with `systemd-creds` and the TPM
  * emulator swtpm. A script takes the place of the service manager.
  */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { backUpService } from '../support/backups.ts';
 import { until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { steps } from '../support/pages.ts';
@@ -178,7 +180,7 @@ describe.skipIf(reason !== undefined || ['swtpm', 'systemd-creds', 'dpkg-deb'].s
 
     it('also encrypts a restored host', async () => {
       await root(`echo "five random words" >backup.pass
-        bzzz backup host.bak --passphrase-file backup.pass
+        ${backUpService('host.bak', 'backup.pass')}
         systemctl stop; rm -r /var/lib/bzzz/*
         bzzz restore host.bak --passphrase-file backup.pass`);
       expect(await plainFiles()).toBe('');

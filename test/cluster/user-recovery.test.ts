@@ -1,4 +1,5 @@
 /** The access list reaches new hosts, and survives the restore of a host and of the whole site. */
+
 import { globSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -9,6 +10,7 @@ import { openSnapshot } from '../../src/backup/snapshot/read.ts';
 import type { ClusterId } from '../../src/base/brands.ts';
 import { admin, firstList, signedBy, user } from '../access/support.ts';
 import { listBody, tryLogIn } from '../auth/user-client.ts';
+import { backUp } from '../support/backups.ts';
 import { Cluster, run, type TestNode, until } from '../support/cluster.ts';
 import { protect } from '../support/recovery.ts';
 
@@ -111,7 +113,7 @@ it('resumes a host from an old backup once the others confirm its list', async (
   for (const name of ['ben', 'ci']) await cellar.post('/v1/tokens', { name, may: ['read'] });
   writeFileSync(file('pass'), 'five random words are better', { mode: 0o600 });
   const backup = [file('cellar.backup'), '--passphrase-file', file('pass')];
-  await cellar.json(['backup', ...backup]);
+  await backUp(cellar, file('cellar.backup'), file('pass'));
   await lose(cellar);
   await remove('ben');
   await cellar.json(['restore', ...backup]);

@@ -71,7 +71,7 @@ const TABLE: { readonly [K in SettingKey]: readonly [set: string, becomes: unkno
     maxConnections: ['12', 12, '-1'],
     auditReads: ['on', true, 'maybe'],
     auditCapacity: ['4GiB', 4_294_967_296, '10'],
-    ignoreWarnings: ['no-backup,backup', ['no-backup', 'backup'], 'key-cannot-sign'],
+    ignoreWarnings: ['no-backup,voters', ['no-backup', 'voters'], 'key-cannot-sign'],
     notifyUrl: ['https://chat.example/hook', 'https://chat.example/hook', 'chat.example/hook'],
     notifyFormat: ['ntfy', 'text', 'xml'],
     notifyProxy: ['http://proxy.example:3128', 'http://proxy.example:3128', 'socks5://proxy'],

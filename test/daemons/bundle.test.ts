@@ -1,6 +1,6 @@
 /** `bzzz bundle` creates a support bundle that contains no secrets. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
@@ -21,7 +21,7 @@ const encodingsOf = (bytes: Uint8Array): readonly string[] => {
   return [buffer.toString('latin1'), buffer.toString('hex'), buffer.toString('base64')];
 };
 
-it('the bundle has all sections and no share, key, invitation, passphrase or message', async () => {
+it('the bundle has all sections and no share, key, invitation or message', async () => {
   const node = cluster.node(1);
   const message = 'canary of a message';
   const holders = [cluster.founder, node];
@@ -39,11 +39,6 @@ it('the bundle has all sections and no share, key, invitation, passphrase or mes
   await node.json(['sign', 'packed', '--message', message]);
   const { invitation } = await cluster.founder.json<{ invitation: string }>(['invite']);
   const { clusterId } = await node.json<{ clusterId: ClusterId }>(['status']);
-  const passphrase = join(node.home, 'bundle.pass');
-  writeFileSync(passphrase, 'canary of a passphrase');
-  chmodSync(passphrase, 0o600);
-  const backup = join(node.home, 'bundle.backup');
-  await node.json(['backup', backup, '--passphrase-file', passphrase]);
 
   const file = join(node.home, 'bundle.tar.gz');
   const packed = await node.json<{ parts: { name: string }[] }>(['bundle', '--out', file]);
@@ -62,7 +57,7 @@ it('the bundle has all sections and no share, key, invitation, passphrase or mes
   const identity = readFileSync(join(node.dataDir, 'identity.key'));
   const shareKey = readFileSync(join(node.dataDir, 'share.key'));
   const secrets = [
-    ...[message, 'canary of a purpose', 'canary of a passphrase', invitation],
+    ...[message, 'canary of a purpose', invitation],
     // An identity key is the seed followed by the public key. Only the seed is secret.
     ...[reveal(signingShare), identity.subarray(4, 36), shareKey].flatMap(encodingsOf),
   ];

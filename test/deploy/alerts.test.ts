@@ -110,7 +110,7 @@ const SCENARIOS: readonly Scenario[] = [
       [`bzzz_keys_overdue${A}`]: outage(0, 1),
       [`bzzz_keys_without_backup${A}`]: outage(0, 1),
       ...Object.fromEntries(
-        ['unusable', 'bad_share', 'no_spare', 'not_restorable', 'old_shares'].map((problem) => [
+        ['unusable', 'bad_share', 'no_spare', 'old_shares'].map((problem) => [
           `bzzz_keys_at_risk${on('a', `,problem="${problem}"`)}`,
           outage(0, 1),
         ]),
@@ -130,7 +130,6 @@ const SCENARIOS: readonly Scenario[] = [
       'BzzzKeyUnusable',
       'BzzzShareDamaged',
       'BzzzKeyNoSpare',
-      'BzzzKeyNotRestorable',
       'BzzzBackupOutdated',
       'BzzzOldSharesRetained',
       'BzzzSettingsDiffer',

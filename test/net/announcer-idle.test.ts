@@ -316,8 +316,8 @@ describe('a change', () => {
 
   it('that a join causes on all hosts of a large cluster is not gossiped', async () => {
     const { a, b, roster, advance } = await cluster();
-    const atB = () => b.announcer.latest(a.id)?.announcement.backupMissing;
-    a.announcer.update({ backupMissing: true });
+    const atB = () => b.announcer.latest(a.id)?.announcement.restored === 'voter';
+    a.announcer.update({ restored: 'voter' });
     await advance(1_000);
     expect([atB(), a.gossiped]).toEqual([true, 1]);
     roster.view = chainWith([ben, cyd, dov, eve, fay].map((host) => admit(host))).view;

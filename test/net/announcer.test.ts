@@ -110,18 +110,12 @@ it('omits resource usage if there is no sampler', () => {
   expect(announcerWith({}).announcer.self()).not.toHaveProperty('resources');
 });
 
-it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' }] as const)(
-  'announces %o while it applies',
-  async (state) => {
-    const { announcer, published } = announcerWith({});
-    await announcer.flush(state);
-    await announcer.flush({ backupOutdated: false, backupMissing: false });
-    await announcer.stop();
-    const [first, last] = published.map((body) => verifyAnnouncement(view.clusterId, body));
-    expect(first).toMatchObject(state);
-    expect(Object.keys(last ?? {}).filter((field) => field.startsWith('backup'))).toEqual([]);
-  },
-);
+it('announces that the host was restored', async () => {
+  const { announcer, published } = announcerWith({});
+  await announcer.flush({ restored: 'voter' });
+  await announcer.stop();
+  expect(verifyAnnouncement(view.clusterId, published[0]!)).toMatchObject({ restored: 'voter' });
+});
 
 it.each([
   ['0.6.0', 0],

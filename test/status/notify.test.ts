@@ -22,7 +22,7 @@ import { post, WEBHOOK_LIMITS, Webhook } from '../../src/status/notify/webhook.t
 import { auditWarnings } from '../../src/status/storage-warnings.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { until } from '../support/cluster.ts';
-import { assessedKey, backupOf, type Hosts, link, QUIET_FACTS } from '../support/key-facts.ts';
+import { assessedKey, type Hosts, link, QUIET_FACTS } from '../support/key-facts.ts';
 import { startReceiver } from '../support/webhook-receiver.ts';
 import { quietLogger } from '../support/world.ts';
 
@@ -131,7 +131,7 @@ describe('outages', () => {
         hosts: NAMES.map((name) => ({
           ...{ peerId: name, name, isSelf: name === self, isDown: down.includes(name) },
           isTooOld: false,
-          ...{ isVoter: true, restored: undefined, hasOlderDisk: false, backup: undefined },
+          ...{ isVoter: true, restored: undefined, hasOlderDisk: false },
         })),
         keys: availability(keys, self, new Map(up.map((name) => [name, 'signs']))).keys,
         ...QUIET_FACTS,
@@ -164,11 +164,10 @@ describe('outages', () => {
     expect([...shed(60, 'attic'), ...shed(60)]).toEqual([]);
   });
 
-  it('a damaged share is reported with its remedy, and backups and old shares after an hour', () => {
+  it('a damaged share is reported with its remedy, and old shares after an hour', () => {
     const pass = observer('attic', 1, {
       attic: { retained: [link(1)] },
-      cellar: { backup: backupOf(1) },
-      shed: { share: 'damaged', backup: null },
+      shed: { share: 'damaged' },
     });
     expect(pass(3_000)).toMatchObject([
       {
@@ -177,7 +176,7 @@ describe('outages', () => {
       },
       { event: 'key.no-spare' },
     ]);
-    expect(events(pass(6_000))).toEqual(['key.no-backup', 'key.old-shares']);
+    expect(events(pass(6_000))).toEqual(['key.old-shares']);
   });
 
   it('4,000 keys that lose a holder make one small notification', () => {

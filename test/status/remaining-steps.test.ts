@@ -112,14 +112,13 @@ describe('a restore', () => {
     expect(remainingSteps(REJOINING).risks).toEqual(['restored']);
   });
 
-  it('ends with a snapshot or backups, unless the hosts save snapshots themselves', () => {
+  it('ends with a snapshot, unless the hosts save snapshots themselves', () => {
     const manual = factsOf({ isSnapshotAutomatic: false }, shed);
     expect(commandsOf(manual).at(-1)).toBe('attic$ sudo bzzz snapshot save FILE');
     expect(commandsOf(PLAIN)).toEqual([
       'attic$ bzzz invite',
       'the new host$ sudo bzzz join INVITATION',
       'attic,cellar$ sudo bzzz roster replace shed PEER-ID --no-wait',
-      'each holder$ sudo bzzz backup FILE --passphrase-file FILE',
     ]);
   });
 });
@@ -183,7 +182,7 @@ it('replaces the warnings about a lost host, but not those about another outage'
     const present = new Map(online.map((name) => [name, 'signs'] as const));
     const facts = {
       ...QUIET_FACTS,
-      notInBackup: ['ca'],
+      notInSnapshot: ['ca'],
       hosts: [attic, cellar, shed].map((name) => ({
         ...{ peerId: name, name, isSelf: name === attic, isVoter: true },
         isDown: !present.has(name),
@@ -194,8 +193,12 @@ it('replaces the warnings about a lost host, but not those about another outage'
     return risksOf(facts, explained).map(({ id }) => id);
   };
   expect(idsWith(factsOf(), attic, cellar)).toEqual(['member-away', 'key-no-spare', 'no-backup']);
-  expect(idsWith(factsOf({}, shed), attic, cellar)).toEqual([]);
-  expect(idsWith(factsOf({}, shed), attic)).toEqual(['member-away', 'key-cannot-sign']);
+  expect(idsWith(factsOf({}, shed), attic, cellar)).toEqual(['no-backup']);
+  expect(idsWith(factsOf({}, shed), attic)).toEqual([
+    'member-away',
+    'key-cannot-sign',
+    'no-backup',
+  ]);
 });
 
 it.each([

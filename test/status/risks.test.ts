@@ -5,7 +5,7 @@ import type { KeySummary } from '../../src/mpc/service/key-summaries.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import type { RiskFacts, RiskHost } from '../../src/status/risk-facts.ts';
 import { risksOf } from '../../src/status/risks.ts';
-import { assessedKey, backupOf, link, QUIET_FACTS } from '../support/key-facts.ts';
+import { assessedKey, link, QUIET_FACTS } from '../support/key-facts.ts';
 
 const NAMES = ['attic', 'cellar', 'shed'];
 
@@ -43,7 +43,6 @@ function risks({ hosts: changes = {}, notReady = [], keys = [], ...rest }: Situa
       restored: undefined,
       isTooOld: false,
       hasOlderDisk: false,
-      backup: undefined,
       ...changes[name],
     }),
   );
@@ -66,7 +65,7 @@ const down = { isDown: true };
 
 it('a healthy cluster has no risks, with keys or without', () => {
   expect(risks({})).toEqual([]);
-  expect(risks({ keys: [key('ca')], backupAtMs: 1 })).toEqual([]);
+  expect(risks({ keys: [key('ca')] })).toEqual([]);
 });
 
 describe('holders', () => {
@@ -166,41 +165,14 @@ describe('holders', () => {
   });
 });
 
-describe('backups', () => {
-  const notInBackup = ['ca', 'release'];
-  const hosts = { cellar: { backup: 'missing' }, shed: { backup: 'outdated' } } as const;
-
-  it('reports shares without a backup, and a backup that is older than the shares', () => {
-    expect(lines({ notInBackup })).toEqual([
-      expect.stringMatching(/^no-backup .* 2 keys and has no backup \| run `bzzz backup FILE/),
-    ]);
-    expect(lines({ notInBackup, backupAtMs: Date.UTC(2026, 0, 1) })).toEqual([
-      expect.stringMatching(
-        /^backup .*2026-01-01.* does not contain the current shares or rules of ca, release/,
-      ),
-    ]);
-  });
-
-  it('names other hosts that announce a missing or outdated backup', () => {
-    expect(lines({ hosts })).toEqual([
-      expect.stringMatching(/^no-backup .* on cellar .* on each affected host$/),
-      expect.stringMatching(/^backup .* of shed .* on each affected host$/),
-    ]);
-  });
-
-  it('reports backups of mixed epochs, and automatic refresh', () => {
-    const keys = [assessedKey('ca', { cellar: { backup: backupOf(1) }, shed: { backup: null } })];
-    expect(lines({ keys, isRefreshScheduled: true })).toEqual([
-      expect.stringMatching(/^key-backups .* keep the previous .* on cellar, shed$/),
-      expect.stringMatching(/^refresh-backups /),
-    ]);
-    expect(ids({ keys, isRefreshScheduled: true, ignored: ['no-backup'] })).toEqual([]);
-  });
-
-  it('can be ignored individually', () => {
-    expect(ids({ hosts, notInBackup, ignored: ['no-backup'] })).toEqual(['backup']);
-    expect(ids({ hosts, notInBackup, ignored: ['no-backup', 'backup'] })).toEqual([]);
-  });
+it('recommends recovery keys and a snapshot for shares without a backup', () => {
+  const notInSnapshot = ['ca', 'release'];
+  expect(lines({ notInSnapshot })).toEqual([
+    expect.stringMatching(
+      /^no-backup .* 2 keys and has no backup .*recovery keygen.*snapshot save/,
+    ),
+  ]);
+  expect(ids({ notInSnapshot, ignored: ['no-backup'] })).toEqual([]);
 });
 
 describe('a restored voter', () => {

@@ -21,7 +21,7 @@ function factsOf(changes: Partial<RiskFacts>, problems = {}, isCurrent = true): 
 }
 
 it('reports nothing with a current snapshot, even if keys are refreshed automatically', () => {
-  expect(risksOf(factsOf({ wallMs: 2 * DAY, isRefreshScheduled: true }))).toEqual([]);
+  expect(risksOf(factsOf({ wallMs: 2 * DAY }))).toEqual([]);
 });
 
 it.each([
@@ -47,21 +47,20 @@ it.each([
   expect(sent(false)).toHaveLength(id === 'no-snapshot' || id === 'snapshot-old' ? 0 : 1);
 });
 
-it('asks for a snapshot once if there is no backup either, unless that is ignored', () => {
-  const facts = factsOf({ snapshotAtMs: undefined, notInBackup: ['ca'] });
+it('asks for a snapshot once, unless having no backup is accepted', () => {
+  const facts = factsOf({ snapshotAtMs: undefined, notInSnapshot: ['ca'] });
   const remedy = expect.stringContaining('bzzz snapshot save');
-  expect(risksOf(facts)).toMatchObject([{ id: 'no-backup', remedy }]);
+  expect(risksOf(facts)).toMatchObject([{ id: 'no-snapshot', remedy }]);
   expect(risksOf({ ...facts, ignored: ['no-backup'] })).toEqual([]);
 });
 
 it('reports an outdated snapshot instead of a missing backup', () => {
-  const facts = factsOf({ notInBackup: ['ca'] }, {}, false);
+  const facts = factsOf({ notInSnapshot: ['ca'] }, {}, false);
   expect(risksOf(facts)).toMatchObject([{ id: 'no-snapshot' }]);
-  expect(risksOf({ ...facts, ignored: ['no-snapshot'] })).toMatchObject([{ id: 'no-backup' }]);
 });
 
 it('does not miss a snapshot that is about to be saved, but still reports an old one', () => {
-  const due = { isSnapshotDue: true, notInBackup: ['ca'] };
+  const due = { isSnapshotDue: true, notInSnapshot: ['ca'] };
   expect(risksOf(factsOf({ ...due, snapshotAtMs: undefined }))).toEqual([]);
   expect(risksOf(factsOf(due, {}, false))).toEqual([]);
   expect(risksOf(factsOf({ ...due, wallMs: 3 * DAY }))).toMatchObject([{ id: 'snapshot-old' }]);
@@ -76,9 +75,9 @@ it('names a member that the recovery list omits, once', () => {
   ]);
 });
 
-it('suggests neither recovery keys nor snapshot.dir to a cluster that has them', () => {
-  const settings = { isRefreshScheduled: true, isSnapshotAutomatic: true, snapshotAtMs: undefined };
-  const printed = JSON.stringify(risksOf(factsOf(settings, { unlisted: ['shed'] })));
-  expect(printed).toContain('refresh is on, but the recovery list omits shed');
-  expect(printed).not.toMatch(/without recovery keys|snapshot\.dir/);
+it('notifies after an hour that a host without a recovery list has no backup', () => {
+  const facts = factsOf({ hasRecoveryList: false, notInSnapshot: ['ca'] });
+  const tracker = new OutageTracker();
+  const sentAt = (ms: number) => tracker.observe(facts, ms, 0, () => false).map((one) => one.event);
+  expect([sentAt(0), sentAt(3_600_000)]).toEqual([[], ['key.no-backup']]);
 });

@@ -9,8 +9,6 @@ import { isNode, type Node } from './syntax-tree.ts';
 const REVEALERS: Readonly<Record<string, string>> = {
   'src/cli/commands/key-import.ts': 'hands an imported private key to the local daemon',
   'src/cli/commands/recovery-unlock.ts': "hands a pass's one-time key to the local daemon",
-  'src/backup/format-v1.ts': 'encrypts shares for a backup',
-  'src/backup/format-v2.ts': 'encrypts shares for a backup',
   'src/cli/private-key/openssh.ts': 'decrypts an OpenSSH private key',
   'src/cli/private-key/read.ts': 'parses a decrypted age identity file',
   'src/cli/private-key/types.ts': 'checks a private key against its public key',

@@ -45,7 +45,6 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/backup/format-v2.ts',
     'src/backup/host-state.ts',
     'src/backup/key.ts',
-    'src/backup/last-backup.ts',
     'src/backup/snapshot/files.ts itemSchema',
   ],
   'comes from an ACME client': [

@@ -18,6 +18,8 @@ interface ArchiveOptions {
   readonly hasBackup?: boolean;
   /** The second host's backup, and the file with its passphrase. */
   readonly backup?: readonly [file: string, passphraseFile: string];
+  /** Restores that host from `recorded.snap` instead. */
+  readonly fromSnapshot?: boolean;
   /** Keys with the policy `approve` that `expected.json` lists only as restricted. */
   readonly approved?: readonly string[];
   readonly hardens?: boolean;
@@ -176,12 +178,17 @@ export function testArchive(archive: string, options: ArchiveOptions = {}): void
 
   // This test leaves the first host stopped, so it must come last.
   if (hasBackup) {
-    it('restores a host from its backup, and signs with the restored shares', async () => {
+    it('restores a host, and signs with the restored shares', async () => {
       const lost = kept.node(1);
       await lost.kill();
       rmSync(lost.dataDir, { recursive: true });
-      const backup = join(kept.home, backupFile);
-      await lost.json(['restore', backup, '--passphrase-file', join(kept.home, backupPassphrase)]);
+      const at = (name: string): string => join(kept.home, name);
+      const recovery = ['--recovery-list', at('hosts.txt'), '-i', at('keys/cellar.key')];
+      await lost.json(
+        options.fromSnapshot
+          ? ['snapshot', 'restore', at('recorded.snap'), ...recovery]
+          : ['restore', at(backupFile), '--passphrase-file', at(backupPassphrase)],
+      );
       await kept.start();
       for (const { name } of active) {
         await until(`the other holders confirm ${name}`, async () => {

@@ -3,7 +3,7 @@
 import type { PeerId, SessionId } from '../../src/base/brands.ts';
 import type { LinkRef } from '../../src/mpc/keys/links.ts';
 import { assessKey, type KeyFacts } from '../../src/mpc/redundancy/assessment.ts';
-import type { BackupFacts, HolderReport } from '../../src/mpc/redundancy/types.ts';
+import type { HolderReport } from '../../src/mpc/redundancy/types.ts';
 import type { KeySummary } from '../../src/mpc/service/key-summaries.ts';
 import type { Member } from '../../src/roster/types.ts';
 
@@ -11,12 +11,6 @@ export const link = (epoch: number, threshold = 2): LinkRef => ({
   sid: `link-${epoch}` as SessionId,
   epoch,
   threshold,
-});
-
-export const backupOf = (...epochs: number[]): BackupFacts => ({
-  createdAtMs: 0,
-  links: epochs.map((epoch) => link(epoch)),
-  configHash: 'rules',
 });
 
 export interface HostState extends Partial<HolderReport> {
@@ -29,12 +23,12 @@ export interface HostState extends Partial<HolderReport> {
 }
 export type Hosts = Readonly<Record<string, HostState>>;
 
-/** The key is at epoch 2. By default a host is online, with a verified share and a current backup. */
+/** The key is at epoch 2. By default a host is online, with a verified share. */
 export function keyFacts(hosts: Hosts, threshold = 2, self = 'attic'): KeyFacts {
   const all = Object.entries(hosts).map(([name, state], i) => ({
     ...{ peerId: name as PeerId, index: i + 1, role: 'persistent' as const, since: 0 },
     ...{ share: 'verified' as const, checkedAtMs: 0, isStopped: false, retained: [] },
-    backup: { ...backupOf(), links: [link(2, threshold)] },
+    isChecked: true,
     ...state,
   }));
   const holders = all.filter(({ isFormer }) => !isFormer);
@@ -81,8 +75,6 @@ export const QUIET_FACTS = {
   nameOf: String,
   wallMs: 0,
   isStarting: false,
-  isRefreshScheduled: false,
-  backupAtMs: undefined,
-  notInBackup: [],
+  notInSnapshot: [],
   ignored: [],
 } as const;

@@ -1,27 +1,26 @@
 /**
- * Operations on this host: status, health, events, settings, backup and shutdown.
+ * Operations on this host: status, health, events, settings and shutdown.
  * @module
  */
 
 import { z } from 'zod';
 import { actorOf, limitedReader, maySeeKey } from '../../auth/scope.ts';
-import { backupStatus } from '../../backup/status.ts';
 import { flagParam } from '../../base/api-input.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { compareText, utf8Bytes } from '../../base/bytes.ts';
+import { compareText } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { HIDDEN } from '../../base/setting-values.ts';
 import { publicFields, sentenceOf, type Warning, warning } from '../../base/warning.ts';
 import { describeConfig } from '../../config/config.ts';
 import { healthStatus } from '../../dht/health.ts';
+import { keysWithoutSnapshot } from '../../mpc/keys/key-age.ts';
 import type { Node } from '../../node/node.ts';
 import { matchesMember, resolveCurrentOrFormer } from '../../roster/reference.ts';
 import { overview, overviewQuery } from '../../schemas/overview-schemas.ts';
 import * as s from '../../schemas/schemas.ts';
 import * as settingSchemas from '../../schemas/setting-schemas.ts';
-import { backupReport } from '../../status/backup-report.ts';
 import { diagnosisOf } from '../../status/doctor-response.ts';
 import { healthOf, unreadyReasons } from '../../status/health.ts';
 import { peersOf } from '../../status/member-views.ts';
@@ -32,14 +31,13 @@ import { clusterSettings } from '../../status/settings-drift.ts';
 import { progressOf } from '../../status/step-facts.ts';
 import { warningsOf } from '../../status/warnings.ts';
 import type { NodeEvent } from '../../system/log/events.ts';
-import { streamOf } from '../../ucxl/content.ts';
 import {
   NO_CLUSTER,
   NO_CLUSTER_HINT,
   type NodeContext,
   type SetupContext,
 } from '../core/context.ts';
-import { type Call, operation, type RouteTable } from '../core/operation.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
 import { eventFilter, eventQuery, redactEvent } from './event-filter.ts';
 import { viewerOf } from './roster-approvals.ts';
 
@@ -70,7 +68,7 @@ function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatus
     logLinesLost: 0,
     recordStoreUsed: 0,
     storage: { capacity: 0, used: 0, underReplicated: 0, belowQuorum: 0, unchecked: 0 },
-    backup: { createdAt: null, missing: [], outdated: [] },
+    backup: { missing: [] },
     restBlockedBy: [],
     components: [],
     ...warningFields([warning('no-cluster', NO_CLUSTER, NO_CLUSTER_HINT)]),
@@ -112,6 +110,15 @@ async function nodeStatus(context: NodeContext, lost?: string): Promise<s.Status
     components: healthOf(node),
     ...(progress.steps.length > 0 && { steps: progress.steps }),
     ...warningFields(await warningsOf(context, progress, pending)),
+  };
+}
+
+function backupStatus({ party }: Node): s.StatusResponse['backup'] {
+  const savedMs = party.sealSets.newestSnapshotMs;
+  const snapshotAt = savedMs === undefined ? null : new Date(savedMs).toISOString();
+  return {
+    missing: keysWithoutSnapshot(party.keyAges()),
+    ...(party.protection.list.length > 0 && { snapshotAt }),
   };
 }
 
@@ -169,18 +176,6 @@ export function filterPeers(peers: readonly s.PeerResponse[], can = ''): readonl
   );
 }
 
-/** Without `partial`, a corrupt share fails the backup, so that no client misses the damage. */
-const backupQuery = z.strictObject({ partial: flagParam });
-
-/** Makes an encrypted backup, and wipes the passphrase afterwards. */
-function makeBackup(
-  node: Node,
-  { bytes, body, query }: Call<{ readonly partial: boolean }, { readonly passphrase: string }>,
-) {
-  const passphrase = bytes ?? utf8Bytes(body.passphrase);
-  return node.backups.make(passphrase, query.partial).finally(() => passphrase.fill(0));
-}
-
 const getStatus = operation({
   summary: 'Get the identity, state, health and warnings of this host',
   scope: 'read',
@@ -200,7 +195,7 @@ const getStatus = operation({
     const status = await nodeStatus(context, query.lost);
     if (limitedReader(grant) === undefined) return status;
     // Every client needs the host's identity and state. These fields name keys, tokens and files.
-    const backup = { createdAt: null, missing: [], outdated: [] };
+    const backup = { missing: [] };
     const { steps: _, pendingApprovals: _hidden, ...visible } = status;
     return { ...visible, backup, components: [], ...warningFields([]) };
   },
@@ -310,66 +305,6 @@ const compareSettings = operation({
   run: ({ node }) => clusterSettings(node),
 });
 
-const createBackup = operation({
-  summary:
-    "Create a passphrase-encrypted backup of this host's identity, key shares and certificates (`partial` omits corrupt shares)",
-  scope: 'owner',
-  budget: API_BUDGETS.admin,
-  retry: 'if-unsent',
-  trust: { oneHost: 'owner' },
-  audit: 'backup.make',
-  whileStalled: true,
-  query: backupQuery,
-  body: s.backupRequest,
-  binary: 'buffer',
-  response: s.backup,
-  run: async ({ node }, call) => {
-    const backup = await makeBackup(node, call);
-    if (backup.version === 2) {
-      backup.discard();
-      throw new BzzzError('TOO_LARGE', 'the backup is too large for a JSON response', {
-        hint: 'use `bzzz backup`, or POST /v1/backup with Accept: application/octet-stream',
-      });
-    }
-    // Clients that fetch the backup as JSON never confirm that they stored it, so confirm it here.
-    const summary = backup.summary();
-    await node.backups.confirm(Date.parse(summary.createdAt));
-    return { ...summary, backup: Buffer.from(backup.file).toString('base64') };
-  },
-});
-
-/**
- * Streams a backup of any size. Once the file is safely stored, the client calls `confirmBackup`.
- */
-export const downloadBackup = operation({
-  scope: 'owner',
-  budget: API_BUDGETS.admin,
-  retry: 'if-unsent',
-  trust: { oneHost: 'owner' },
-  audit: 'backup.make',
-  whileStalled: true,
-  query: backupQuery,
-  body: s.backupRequest,
-  binary: 'buffer',
-  run: async ({ node }, call): Promise<AsyncIterable<Uint8Array>> => {
-    const backup = await makeBackup(node, call);
-    return backup.version === 1 ? streamOf(backup.file) : backup.parts;
-  },
-});
-
-const confirmBackup = operation({
-  summary: 'Confirm that a backup downloaded as binary data was saved and can be decrypted',
-  scope: 'owner',
-  budget: API_BUDGETS.admin,
-  retry: 'if-unsent',
-  trust: { oneHost: 'owner' },
-  audit: 'backup.keep',
-  body: s.confirmBackupRequest,
-  response: s.confirmBackupResponse,
-  run: async ({ node }, { body: { createdAt } }) =>
-    backupReport(node, await node.backups.confirm(Date.parse(createdAt))),
-});
-
 const shutDown = operation({
   summary: 'Shut down the daemon gracefully',
   scope: 'owner',
@@ -452,8 +387,6 @@ export const nodeRoutes = {
   'GET /v1/config': { operation: getConfig },
   'POST /v1/config': { operation: changeSetting },
   'GET /v1/config/diff': { operation: compareSettings },
-  'POST /v1/backup': { operation: createBackup, download: downloadBackup },
-  'POST /v1/backup/kept': { operation: confirmBackup },
   'POST /v1/shutdown': { operation: shutDown, status: 202 },
   'GET /livez': { operation: getLiveness },
 } satisfies RouteTable;

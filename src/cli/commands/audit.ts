@@ -288,14 +288,14 @@ async function archive(context: Context, file: string, before: string): Promise<
       hint: 'run `bzzz audit` to list the entries',
     });
   }
-  const { writeBackup } = await import('../../backup/file-io.ts');
+  const { writeVerified } = await import('../../backup/file-io.ts');
   const { writeArchive: archiveOf, verifyArchive } = await import('../../audit/archive.ts');
   async function* allRows(): AsyncGenerator<AuditRow> {
     yield* rowsOf(client, 0, keptTo ?? 0);
     yield* rowsOf(client, begin.seq, end.seq);
   }
   const range = { first: 0, last: 0 };
-  await writeBackup({
+  await writeVerified({
     path: file,
     parts: archiveOf(part, allRows()),
     check: async (written) => {

@@ -6,6 +6,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
+import { SET_UP_SNAPSHOTS } from '../../base/hints.ts';
 import type { OfflineDecryptOptions } from '../offline/decrypt.ts';
 import type { UnsealOptions } from '../offline/unseal.ts';
 import type { VerifyOptions } from '../offline/verify.ts';
@@ -108,14 +109,17 @@ export function addOffline(program: Command, act: Act): void {
     );
 }
 
-/** Adds `verify` to the command `backup`. */
-export function addBackupVerify(backup: Command, act: Act): void {
-  // Commander gives an option to the first command that has it, and also requires a parent's
-  // mandatory options of its subcommands.
-  const passphraseFile: string[] = [];
-  backup.on('option:passphrase-file', (file: string) => passphraseFile.push(file));
-  backup.hook('preSubcommand', () => {
-    for (const option of backup.options) option.makeOptionMandatory(false).hideHelp();
+const backupsEnded = (): BzzzError =>
+  new BzzzError('BAD_USAGE', 'bzzz no longer creates host backups', {
+    why: 'a snapshot covers all hosts and the stored files, and survives a refresh of the keys',
+    hint: `${SET_UP_SNAPSHOTS} (docs/how-to/back-up.md); existing backups still restore`,
+  });
+
+export function addBackupVerify(program: Command, act: Act): void {
+  const backup = program.command('backup').description('Check existing host backups');
+  // `bzzz backup FILE` must not be taken for a mistyped subcommand.
+  backup.on('command:*', () => {
+    throw backupsEnded();
   });
   const verify = backup
     .command('verify')
@@ -138,7 +142,7 @@ export function addBackupVerify(backup: Command, act: Act): void {
   verify.action(
     act<VerifyOptions>(async (context, options) => {
       const { verifyBackups } = await import('../offline/verify.ts');
-      return verifyBackups(context, verify.args, { ...options, passphraseFile });
+      return verifyBackups(context, verify.args, options);
     }),
   );
 }

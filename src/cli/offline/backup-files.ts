@@ -28,7 +28,7 @@ export async function checkBackupFile(file: string): Promise<1 | 2> {
       version === 'empty'
         ? 'the file is empty'
         : 'it does not start with a backup header that this version of bzzz knows',
-    hint: 'specify a file created by `bzzz backup`',
+    hint: 'specify a host backup or a snapshot',
   });
 }
 
@@ -74,7 +74,7 @@ export async function openBackupFile(
       const damage = version === 1 ? 'modified' : 'truncated or modified';
       throw new BzzzError(code, `cannot decrypt backup ${file}`, {
         why: `the passphrase${source} is wrong, or the backup was ${damage}`,
-        hint: 'use the passphrase that was given to `bzzz backup`; if the backups have different passphrases, specify --passphrase-file once for each, in the same order',
+        hint: 'use the passphrase with which the backup was created; if the backups have different passphrases, specify --passphrase-file once for each, in the same order',
       });
     }
     if (message === notABackup().message) {

@@ -54,7 +54,6 @@ const PASTED: Readonly<Record<string, readonly [string, string]>> = {
   'roster replace': ['PEER-ID', 'peer ID'],
 };
 
-const WRITES_ARGUMENT = ['snapshot save', 'bzzz backup'];
 const WRITES_DATA_DIR = [
   'bzzz init',
   'bzzz join',
@@ -66,7 +65,7 @@ const WRITES_DATA_DIR = [
 /** A write below an empty mount point succeeds, so a scheduled job would not notice it. */
 async function requireDisk(context: Context, command: Command, name: string): Promise<void> {
   let path: unknown = command.getOptionValue('out');
-  if (WRITES_ARGUMENT.includes(name)) path ??= command.processedArgs[0];
+  if (name === 'snapshot save') path ??= command.processedArgs[0];
   // The command itself reports invalid settings.
   if (WRITES_DATA_DIR.includes(name))
     path = (await context.settings().catch(() => undefined))?.config.dataDir;

@@ -82,8 +82,8 @@ export const AUDIT_ACTIONS: HelpTable = {
   ],
   notes: [
     'The other actions record the corresponding commands and their results: key.*, session.*, roster.*,',
-    'invitation.*, leader.*, backend.*, backup.*, config.*, job.*, record.*, recovery.*, setup.*,',
-    'snapshot.*, token.*, channel.*, notify.test, node.backup, node.resume, node.shutdown.',
+    'invitation.*, leader.*, backend.*, config.*, job.*, record.*, recovery.*, setup.*,',
+    'snapshot.*, token.*, channel.*, notify.test, node.resume, node.shutdown.',
     'See docs/reference/audit-events.md.',
   ],
 };

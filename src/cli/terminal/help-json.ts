@@ -102,12 +102,11 @@ export const JSON_OUTPUT: HelpTable = {
           'snapshot restore',
           '{host, peerId, cluster, clusterId, createdAt, keys, fileVersions, hosts, dataDir, replaced, recoveryList:[{peerId, recipient, passKey}], recoveries:[{keyId, name, suite, planHash, config}], notRestored, warnings}',
         ],
-        ['backup', '{peerId, cluster, createdAt, shares, file}'],
         [
           'backup verify',
           "{valid, cluster, clusterId, files:[{file, peerId, host, createdAt, shares}], warnings, errors, keys:[{name, keyId, suite, publicKey, status, newestEpoch, epoch, found, needed, missing}]}. `bzzz help backup verify` describes a key's `status`.",
         ],
-        ['restore', 'as backup, with {dataDir, replaced|null}'],
+        ['restore', '{peerId, cluster, createdAt, shares, file, dataDir, replaced|null}'],
         [
           'offline sign',
           '{key, keyId, suite, epoch, from:[file], publicKey, messageHash, hash?, path?, digest?, format, signature?, text?, file|null}',

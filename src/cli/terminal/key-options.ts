@@ -173,7 +173,7 @@ export function notesOn({ name, suite, policy, guard }: KeyView): readonly strin
   if (isDecryptionSuite(suite)) {
     return [
       ...ifAuto('decrypt any ciphertext that it has'),
-      'if this key is lost, so is the data encrypted to it; run `bzzz snapshot save FILE` or, without recovery keys, `bzzz backup` on each holder',
+      'if this key is lost, so is the data encrypted to it; run `bzzz snapshot save FILE`, which needs recovery keys (`bzzz recovery --help`)',
       `run \`bzzz encrypt ${name} --file FILE --out FILE\` to encrypt a file`,
       ...(suite === 'x25519'
         ? [`run \`bzzz key export ${name} --format age\` to get the recipient for age`]

@@ -40,8 +40,8 @@ function valueError(option: Option, text: string, isList: boolean): BzzzError | 
  * even if the subcommand has the same option.
  */
 function checkParentOptions({ parent, options }: Command): void {
-  // `audit` and `backup` pass some on, and check the others themselves.
-  if (!parent?.parent || ['audit', 'backup'].includes(parent.name())) return;
+  // `audit` passes some on, and checks the others itself.
+  if (!parent?.parent || parent.name() === 'audit') return;
   const { long } =
     parent.options
       .filter((one) => !options.some((own) => own.long === one.long))

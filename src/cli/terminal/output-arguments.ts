@@ -19,7 +19,6 @@ const PRINT_BY_DEFAULT: ReadonlySet<string> = new Set([
 /** The commands that need a file, with the reason. It is their `--out`, or else their argument. */
 const NEED_FILE: ReadonlyMap<string, string> = new Map([
   ['audit archive', 'the archive is read back and verified before any entry is deleted'],
-  ['backup', 'a backup is read back and verified; only `bzzz snapshot save -` writes to a pipe'],
   ['bundle', "standard output receives the list of the bundle's contents"],
   ['key share', 'the daemon erases its copy of the share, so the share must be on disk first'],
   ['session show', 'the message may be binary, and may come with a second file'],

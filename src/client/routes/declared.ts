@@ -18,8 +18,6 @@ export const DECLARED = {
   'GET /v1/config': ['always', 'one-host'],
   'POST /v1/config': ['if-unsent', 'one-host'],
   'GET /v1/config/diff': ['always', 'one-host'],
-  'POST /v1/backup': ['if-unsent', 'one-host'],
-  'POST /v1/backup/kept': ['if-unsent', 'one-host'],
   'POST /v1/shutdown': ['if-unsent', 'one-host'],
   'GET /livez': ['always', 'one-host'],
   'POST /v1/setup/init': ['if-unsent', 'one-host'],

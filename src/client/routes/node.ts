@@ -49,12 +49,7 @@ export interface NodeRoutes {
             belowQuorum: number;
             unchecked: number;
           };
-          backup: {
-            createdAt: string | null;
-            missing: string[];
-            outdated: string[];
-            snapshotAt?: string | null;
-          };
+          backup: { missing: string[]; snapshotAt?: string | null };
           pendingApprovals?: {
             users: number;
             operator: number;
@@ -100,12 +95,7 @@ export interface NodeRoutes {
             belowQuorum: number;
             unchecked: number;
           };
-          backup: {
-            createdAt: string | null;
-            missing: string[];
-            outdated: string[];
-            snapshotAt?: string | null;
-          };
+          backup: { missing: string[]; snapshotAt?: string | null };
           pendingApprovals?: {
             users: number;
             operator: number;
@@ -286,20 +276,6 @@ export interface NodeRoutes {
         explicitDefault?: string[];
       }[];
       unknown: string[];
-    };
-  };
-  'POST /v1/backup': {
-    query: { partial?: Flag };
-    body: { passphrase: string };
-    result: { peerId: string; cluster: string; createdAt: string; shares: number; backup: string };
-  };
-  'POST /v1/backup/kept': {
-    body: { createdAt: string };
-    result: {
-      createdAt: string;
-      keys: { keyId: string; name: string; epochs: number[] }[];
-      damaged: string[];
-      warnings: string[];
     };
   };
   'POST /v1/shutdown': { result: { stopping: true } };

@@ -124,11 +124,7 @@ export type Key = {
       checkedAt?: string;
       problem?: 'removed' | 'offline' | 'conflict' | 'no share' | 'stopped';
     }[];
-    backups: {
-      state: 'current' | 'earlier' | 'insufficient' | 'none' | 'unknown';
-      epoch?: number;
-      needed: string[];
-    };
+    backups?: { state: 'current' | 'none'; needed: string[] };
     protection?: {
       state: 'protected' | 'needs-refresh' | 'unconfirmed' | 'unprotected';
       unlisted: string[];

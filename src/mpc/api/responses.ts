@@ -10,6 +10,7 @@
 
 import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
+import { BACKUP_STATES } from '../../base/previous-release.ts';
 import { BITCOIN_NETWORKS, ECDSA_HASHES, REQUEST_FORMS } from '../../formats/types.ts';
 import { ROLES } from '../../roster/types.ts';
 import { SUITES } from '../../threshold/suite-names.ts';
@@ -17,7 +18,6 @@ import { CA_BYTES, nameConstraints } from '../key-config.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { PROPOSAL_KINDS } from '../proposal.ts';
 import {
-  BACKUP_STATES,
   HOLDER_PROBLEMS,
   KEY_STATES,
   PROTECTION_STATES,
@@ -150,13 +150,10 @@ const redundancy = z.strictObject({
       problem: z.enum(HOLDER_PROBLEMS).optional(),
     }),
   ),
-  backups: z.strictObject({
-    state: z.enum(BACKUP_STATES).meta({
-      description: 'The newest backups could restore the key if this is `current` or `earlier`',
-    }),
-    epoch: count.optional(),
-    needed: z.array(peerId).meta({ description: 'Holders that need a new backup' }),
-  }),
+  backups: z
+    .strictObject({ state: z.enum(BACKUP_STATES), needed: z.array(peerId) })
+    .optional()
+    .meta({ deprecated: true, description: 'Use `snapshot`' }),
   /** Absent without a recovery list. */
   protection: z
     .strictObject({
@@ -215,7 +212,7 @@ export const key = z.strictObject({
   validity: z.enum(VALIDITIES).optional(),
   /** Holders whose operators have not yet voted on the key's retirement. */
   waitingFor: z.array(peerId).optional(),
-  /** The state of all holders' shares and backups. Absent for a retired or pending key. */
+  /** The state of all holders' shares. Absent for a retired or pending key. */
   redundancy: redundancy.optional(),
   /** Pending changes. Absent if there are none. */
   changes: z.array(pendingChange).optional(),

@@ -1,6 +1,6 @@
 /**
  * Finds the keys whose shares are due for a refresh. Used by the refresh job, status warnings and
- * the backup check.
+ * the snapshot check.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -18,16 +18,13 @@ export interface KeyAge {
   /** The key's ID if commands would not find the key by name. */
   readonly name: string;
   readonly epoch: number;
-  /** The session that dealt the current shares. */
-  readonly sid: string;
-  readonly configHash: string;
   /** Age of the current shares, computed on each access. */
   readonly ageMs: number;
   /** Status of this host's share. */
   readonly status: ShareStatus;
-  /** Whether this host has the current share on disk, and therefore needs a backup. */
+  /** Whether this host has the current share on disk. */
   readonly stored: boolean;
-  /** Set if a current snapshot covers the key, which makes that backup unnecessary. */
+  /** Set if a current snapshot covers the key. */
   readonly isInSnapshot?: true;
   /** Holders that are no longer cluster members. */
   readonly removedHolders: readonly PeerId[];
@@ -40,7 +37,7 @@ export interface KeyAge {
  * @param isMember whether a peer is currently a member of the cluster.
  */
 export const keyAge = (
-  { key: { keyId, sid, epoch, parties }, configHash, sinceMs }: KeyEntry,
+  { key: { keyId, epoch, parties }, sinceMs }: KeyEntry,
   { self, status, name }: { readonly self: PeerId } & Pick<KeyAge, 'status' | 'name'>,
   wallMs: () => number,
   isMember: (peer: PeerId) => boolean,
@@ -52,8 +49,6 @@ export const keyAge = (
     keyId,
     name,
     epoch,
-    sid,
-    configHash,
     status,
     get ageMs() {
       return Math.max(0, wallMs() - sinceMs);
@@ -64,6 +59,11 @@ export const keyAge = (
     isRefreshable: isRefreshable({ parties }),
   };
 };
+
+/** The names of the keys whose share on this host no snapshot has in its current state. Memoized. */
+export const keysWithoutSnapshot = memoizeWeak((keys: readonly KeyAge[]): readonly string[] =>
+  keys.flatMap(({ name, stored, isInSnapshot }) => (stored && !isInSnapshot ? name : [])),
+);
 
 const oldestOf = memoizeWeak((keys: readonly KeyAge[]): KeyAge | undefined =>
   keys.reduce((oldest, key) => (oldest && oldest.ageMs >= key.ageMs ? oldest : key), keys[0]),

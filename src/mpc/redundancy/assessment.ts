@@ -1,6 +1,6 @@
 /**
  * Assesses a key's redundancy from its holders' reports (types.ts): how many holders can
- * use the key, whether the newest backups could restore it, and what an operator should do next.
+ * use the key, whether it is protected, and what an operator should do next.
  * Every display of a key's health uses this result. remedy-text.ts puts the remedy into words. Pure.
  *
  * A share that has not been checked is presumed to be intact, so that a restart raises no alarm.
@@ -19,13 +19,7 @@ import { isHolder } from '../keys/key-entry.ts';
 import { type LinkRef, linkId } from '../keys/links.ts';
 import type { KeyInfo } from '../types.ts';
 import type { SHARE_CONDITIONS } from './health-labels.ts';
-import type {
-  BACKUP_STATES,
-  HOLDER_PROBLEMS,
-  KEY_STATES,
-  PROTECTION_STATES,
-  REMEDY_ACTIONS,
-} from './states.ts';
+import type { HOLDER_PROBLEMS, KEY_STATES, PROTECTION_STATES, REMEDY_ACTIONS } from './states.ts';
 import type { HolderReport, Measurement } from './types.ts';
 
 /** The next step for an operator. The assessment after that step may name another one. */
@@ -44,7 +38,7 @@ export interface Remedy {
   readonly configHash?: string;
   /** For `recover-roster`: the last roster epoch in which the holders were members. */
   readonly fromEpoch?: number;
-  /** For `recover-key` and `restore`: the former holders that would become holders again. */
+  /** For `recover-key`: the former holders that would become holders again. */
   readonly returning?: readonly PeerId[];
   /** The step to take if the hosts cannot return, or if a protected key's recovery is refused. */
   readonly otherwise?: Remedy;
@@ -62,13 +56,6 @@ export interface Assessment {
   /** How many more holders may fail. A negative value is the shortfall below the threshold. */
   readonly spare: number;
   readonly holders: readonly AssessedHolder[];
-  readonly backups: {
-    readonly state: (typeof BACKUP_STATES)[number];
-    /** The newest epoch that the backups could restore. */
-    readonly epoch?: number;
-    /** The holders whose share or rules are newer than their backup. */
-    readonly needed: readonly PeerId[];
-  };
   /** Absent without a recovery list. */
   readonly protection?: {
     readonly state: (typeof PROTECTION_STATES)[number];
@@ -118,9 +105,6 @@ export interface KeyFacts {
 export const lacksShare = ({ share }: { readonly share: keyof typeof SHARE_CONDITIONS }): boolean =>
   share === 'missing' || share === 'damaged' || share === 'outdated';
 
-/** Whether the host has sent a receipt. Every receipt says whether the host has a backup. */
-const isChecked = ({ backup }: HolderReport): boolean => backup !== undefined;
-
 /** Sorted, so that all hosts print the same command. */
 const ids = (hosts: readonly { readonly peerId: PeerId }[]): readonly PeerId[] =>
   hosts.map(({ peerId }) => peerId).sort(compareText);
@@ -146,9 +130,6 @@ export function assessKey(facts: KeyFacts): Assessment {
     verified: holders.filter((one) => one.share === 'verified' && one.problem !== 'removed').length,
     spare,
     holders,
-    backups: recovery?.snapshot?.isCurrent
-      ? { state: 'current', needed: [] }
-      : assessBackups(holders, facts),
     ...(recovery && {
       protection: {
         state: recovery.state,
@@ -169,7 +150,7 @@ function assessHolder(report: HolderReport, facts: KeyFacts): AssessedHolder {
   const isConflicting = facts.conflicts.some(({ peer }) => peer === peerId);
   // A delegate hands its share to its operator, who can bring it back for a signature. This host
   // reports its own share before it has checked it, when it may just be catching up.
-  const isExcused = role === 'delegate' || (!isChecked(report) && !isConflicting);
+  const isExcused = role === 'delegate' || (!report.isChecked && !isConflicting);
   const share = isExcused && lacksShare(report) ? 'unknown' : report.share;
   const problem = (): AssessedHolder['problem'] => {
     if (!facts.roster.members.has(peerId)) return 'removed';
@@ -209,38 +190,6 @@ export function newestQuorum<Host>(
     .filter((group) => group.hosts.length + unknown >= Math.max(2, group.link.threshold))
     .sort((a, b) => b.link.epoch - a.link.epoch || compareText(b.link.sid, a.link.sid))[0];
 }
-
-const inBackup = ({ backup }: HolderReport): readonly LinkRef[] => backup?.links ?? [];
-
-function assessBackups(
-  holders: readonly AssessedHolder[],
-  { key, configHash, measurement }: KeyFacts,
-): Assessment['backups'] {
-  const stored = holders.filter((one) => one.isPersistent && one.problem !== 'removed');
-  const isCurrent = (holder: HolderReport): boolean =>
-    inBackup(holder).some(({ sid }) => sid === key.sid) &&
-    (holder.backup?.configHash ?? configHash) === configHash;
-  const needed = ids(
-    stored.filter((one) => one.backup !== undefined && !lacksShare(one) && !isCurrent(one)),
-  );
-  const all = [...holders, ...measurement.formerHolders];
-  const credible = (host: HolderReport): readonly LinkRef[] =>
-    inBackup(host).filter(({ sid }) => sid !== key.sid || isHolder(key, host.peerId));
-  const link = newestQuorum(all, credible)?.link;
-  if (link !== undefined) {
-    return { state: link.sid === key.sid ? 'current' : 'earlier', epoch: link.epoch, needed };
-  }
-  const unknown = stored.filter(({ backup }) => backup === undefined).length;
-  if (unknown >= key.threshold || newestQuorum(all, credible, unknown) !== undefined) {
-    return { state: 'unknown', needed };
-  }
-  return { state: all.some((host) => inBackup(host).length > 0) ? 'insufficient' : 'none', needed };
-}
-
-/** Whether the newest backups could not restore the key. Shares in memory cannot be backed up. */
-export const needsBackups = ({ backups, holders }: Assessment, threshold: number): boolean =>
-  (backups.state === 'insufficient' || backups.state === 'none') &&
-  holders.filter((one) => one.isPersistent).length >= threshold;
 
 const step = (
   action: Remedy['action'],
@@ -407,7 +356,7 @@ function recoverProtected(holders: readonly AssessedHolder[], facts: KeyFacts): 
   const mayNeedEarlier =
     recovery?.state === 'unconfirmed' ||
     [...holders, ...measurement.formerHolders].some((host) =>
-      [...host.retained, ...inBackup(host)].some(({ epoch }) => epoch < key.epoch),
+      host.retained.some(({ epoch }) => epoch < key.epoch),
     );
   const all = [key, ...(mayNeedEarlier ? earlier : [])].flatMap(stepsFor);
   // Fewer participants find no more shares, unless they leave out a rival.
@@ -433,12 +382,11 @@ function fromReports(
   const known = [...holders.filter((one) => one.isPersistent), ...measurement.formerHolders];
   const members = known.filter(isMember);
   const offline = members.filter((host) => !isOnline(host));
-  const present = members.filter((host) => isOnline(host) && isChecked(host));
+  const present = members.filter((host) => isOnline(host) && host.isChecked);
   const onDisk = (host: HolderReport): readonly LinkRef[] => [
     ...(isHolder(key, host.peerId) && !lacksShare(host) ? [key] : []),
     ...host.retained,
   ];
-  const anywhere = (host: HolderReport): readonly LinkRef[] => [...onDisk(host), ...inBackup(host)];
   // Participants become holders, so they all come from one link, and from the current one if possible.
   // Each link tolerates its own faulty holders, which together could reach the threshold.
   const groupsOf = (hosts: readonly HolderReport[]): readonly (readonly HolderReport[])[] =>
@@ -468,16 +416,10 @@ function fromReports(
       );
     return isBehind && on.every(usesLink) ? step('resolve', on) : step('recover-key', on, on);
   };
-  const fromBackups = (group: readonly HolderReport[]): Remedy | undefined => {
-    const quorum = newestQuorum(group, anywhere);
-    const needsFile = (host: HolderReport): boolean =>
-      !onDisk(host).some(({ sid }) => sid === quorum?.link.sid);
-    return quorum && step('restore', quorum.hosts.filter(needsFile), participants(group, quorum));
-  };
   // A recovery takes the newest configuration, and this host refuses a plan that lowers its threshold.
   // A participant that would cause that is left out, or else its conflict must be resolved first.
   const fromGroup = (group: readonly HolderReport[]): Remedy | undefined => {
-    const remedy = fromDisks(group) ?? fromBackups(group);
+    const remedy = fromDisks(group);
     const lowest = Math.min(key.threshold, remedy?.on.length ?? 0);
     const rivals = facts.conflicts.filter(
       ({ peer, epoch = -1, threshold = lowest }) =>
@@ -505,15 +447,15 @@ function fromReports(
   };
   const fromRemoved = (hosts = known): Remedy | undefined => {
     const quorum = groupsOf(hosts)
-      .map((group) => newestQuorum(group, anywhere))
+      .map((group) => newestQuorum(group, onDisk))
       .find((found) => found?.hosts.every(isMember) === false);
     return quorum && recoverRoster(quorum.hosts, facts);
   };
   // A removed host no longer reports. Without an earlier report, it may have any share that it held.
   const fromUnreported = (): Remedy | undefined => {
     const older = (host: HolderReport): readonly LinkRef[] =>
-      anywhere(host).filter(({ epoch }) => epoch < key.epoch);
-    const reported = ids(known.filter(isChecked));
+      onDisk(host).filter(({ epoch }) => epoch < key.epoch);
+    const reported = ids(known.filter(({ isChecked }) => isChecked));
     const links = facts.earlier.map((link) => ({
       threshold: link.threshold,
       others: present.filter(({ peerId }) => isHolder(link, peerId)),
@@ -530,26 +472,22 @@ function fromReports(
     return found && recoverRoster(found.removed, facts);
   };
   const startHosts = (hosts: readonly HolderReport[]): Remedy => {
-    const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
-    // Those hosts may have no backup after all, so a removed holder remains the last resort.
+    // Those hosts may have no backup, so a removed holder remains the last resort.
     const readmit = fromUnreported();
-    const restore =
-      restorable.length > 0
-        ? { ...step('restore', restorable), ...(readmit && { otherwise: readmit }) }
-        : readmit;
+    const restore = { ...step('restore', hosts), ...(readmit && { otherwise: readmit }) };
     const survivors = known.filter((host) => !offline.includes(host));
     const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore;
-    return { ...step('start-host', hosts), ...(otherwise && { otherwise }) };
+    return { ...step('start-host', hosts), otherwise };
   };
   const fromUnheard = (): Remedy | undefined => {
     const unheard = members.filter(({ share }) => share === 'unknown');
     const heard = members.filter((host) => !unheard.includes(host));
-    if (newestQuorum(heard, anywhere, unheard.length) === undefined) return undefined;
+    if (newestQuorum(heard, onDisk, unheard.length) === undefined) return undefined;
     return offline.length > 0
       ? startHosts(offline)
       : step(
           'wait',
-          members.filter((host) => !isChecked(host)),
+          members.filter((host) => !host.isChecked),
         );
   };
 

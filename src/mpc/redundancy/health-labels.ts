@@ -1,5 +1,5 @@
 /**
- * The words for the states of a key's shares and backups, in `bzzz key show` and the web UI.
+ * The words for the states of a key's shares, in `bzzz key show` and the web UI.
  * @module
  */
 
@@ -20,15 +20,6 @@ export function shareText(
   const isDelegate = parties.some((one) => one.peerId === peerId && one.role === 'delegate');
   return isDelegate && share === 'unknown' ? 'not verifiable (delegate)' : SHARE_CONDITIONS[share];
 }
-
-/** Describes the newest backups of all hosts together. */
-export const BACKUP_TEXTS = {
-  current: 'can restore the key',
-  earlier: 'can restore an earlier epoch of the key',
-  insufficient: 'cannot restore the key',
-  none: 'none',
-  unknown: 'not reported by enough holders',
-} as const;
 
 export const PROTECTION_TEXTS = {
   protected: 'yes',

@@ -9,8 +9,9 @@ import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { TOPIC_BUDGETS } from '../../base/budgets.ts';
 import { taggedHash } from '../../base/bytes.ts';
-import { field, wireObject } from '../../base/codec.ts';
-import { messageCodec, rpc } from '../../base/rpc.ts';
+import { encode, field, wireObject } from '../../base/codec.ts';
+import { RECEIPT_WITHOUT_BACKUP } from '../../base/previous-release.ts';
+import { type MessageCodec, messageCodec, rpc } from '../../base/rpc.ts';
 import { suiteOf } from '../../threshold/suites/index.ts';
 import type { Suites } from '../../threshold/types.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
@@ -20,7 +21,7 @@ import type { KeyInfo } from '../types.ts';
 
 export const KEYS_PER_REQUEST = 64;
 export const NONCE_BYTES = 32;
-/** The most links in each list of a receipt. */
+/** The most links that a receipt lists. */
 export const MAX_LISTED_LINKS = 16;
 const CLAIM_BYTES = 6_144;
 /** The latest time that a `Date` can represent. */
@@ -54,16 +55,14 @@ const claimSchema = wireObject({
   sealed: sealedSchema.exactOptional(),
   /** All links of which the responder has a share, newest first. */
   links,
-  backup: wireObject({
-    createdAtMs: timeSchema,
-    links,
-    configHash: field.hash<string>().nullable(),
-  }).nullable(),
 });
 
 /** A host's statement about its shares of one key. */
 export type Claim = z.infer<typeof claimSchema>;
-export const claimCodec = messageCodec('receipt', claimSchema, CLAIM_BYTES);
+export const claimCodec: MessageCodec<Claim> = {
+  ...messageCodec('receipt', claimSchema, CLAIM_BYTES),
+  encode: (claim) => encode({ ...claim, ...RECEIPT_WITHOUT_BACKUP }),
+};
 
 const receiptSchema = wireObject({
   keyId: field.hash<KeyId>(),

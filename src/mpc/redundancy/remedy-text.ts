@@ -39,6 +39,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     command,
   });
   const recover = `bzzz key recover ${key} --participants ${list(on)}`;
+  const fromBackups = `\`sudo bzzz key recover ${key} --participants HOST,... --from FILE\``;
   const unlocking = unlock
     ? `run \`${UNLOCK_COMMAND}\` on ${names(unlock) || 'each new host'}, then `
     : '';
@@ -86,23 +87,17 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
         unlock ? `; \`bzzz status --lost ${list(hosts)}\` lists a shorter way` : '',
       );
     case 'restore':
-      if (on.length === 0 && unlock)
+      if (unlock)
         return run(
           'sudo bzzz snapshot restore FILE --recovery-list hosts.txt -i - < KEY',
           '',
           ` on ${machines} to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save${fallback}`,
         );
-      return on.length === 0
-        ? run(
-            'bzzz restore FILE --passphrase-file FILE',
-            '',
-            ` on ${machines} to rebuild ${names(hosts)}, or run \`sudo bzzz key recover ${key} --participants HOST,... --from FILE\` on the other holders with their own older backups${fallback}`,
-          )
-        : run(
-            recover,
-            caution,
-            `, starting on ${names(hosts)} with the host's newest backup (\`--from FILE --passphrase-file FILE\`)`,
-          );
+      return run(
+        'bzzz restore FILE --passphrase-file FILE',
+        'if you have host backups, ',
+        ` on ${machines} to rebuild ${names(hosts)}, or run ${fromBackups} on the other holders${fallback}`,
+      );
     case 'recover-key':
       if (unlock === undefined) return run(recover, caution);
       return {
@@ -128,8 +123,8 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       // A host that was restored from before the list does not know that the others store seals.
       return run(
         'bzzz backup verify FILE... --passphrase-file FILE',
-        "run `sudo bzzz recovery set FILE` if this host lacks the cluster's recovery list; otherwise compare with the other holders, and ",
-        ` ${OFF_CLUSTER} to find a set of older backups for \`bzzz key recover\`, because the hosts report too few shares, also in their newest backups`,
+        "run `sudo bzzz recovery set FILE` if this host lacks the cluster's recovery list; otherwise compare with the other holders and, if you have host backups, ",
+        ` ${OFF_CLUSTER} to find a set for ${fromBackups}, because the hosts report too few shares`,
       );
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Database layout of the namespace `seals`, which backups include. Every row starts with a checksum,
+ * Database layout of the namespace `seals`. Every row starts with a checksum,
  * because a host cannot decrypt a seal to check it, and must not sign a damaged one.
  *
  * | row                  | content                                                  |

@@ -3,7 +3,7 @@
  * holder has confirmed the current ones (invariant K9 in src/INVARIANTS.md). This is the
  * shell around machine.ts. Only seals are stored. Everything else is measured again after a restart.
  *
- * Nobody polls. A host whose shares or backup change sends a hint to the hosts that have challenged
+ * Nobody polls. A host whose shares change sends a hint to the hosts that have challenged
  * it, and they challenge it again.
  * @module
  */
@@ -207,11 +207,6 @@ export class Redundancy {
       hint: `run \`bzzz key show ${key.name}\`, and repair or replace those holders`,
       details: { waitingFor },
     });
-  }
-
-  /** Must be called when `lastBackup` starts to describe another backup. */
-  backupChanged(): void {
-    this.#onOwnChange(null);
   }
 
   /** Must be called when the result of `hostState` changes. */

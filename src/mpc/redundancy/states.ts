@@ -3,17 +3,6 @@
  * @module
  */
 
-/**
- * What the newest backups of all hosts contain together:
- *
- * - `current`: a threshold of the current shares. A current snapshot also counts.
- * - `earlier`: a threshold of the shares of one earlier link.
- * - `insufficient`: some shares, but no threshold of one link.
- * - `none`: no share.
- * - `unknown`: the result depends on holders that have not reported their backups.
- */
-export const BACKUP_STATES = ['current', 'earlier', 'insufficient', 'none', 'unknown'] as const;
-
 /** Why a holder cannot take part. The first reason that applies is reported. */
 export const HOLDER_PROBLEMS = ['removed', 'offline', 'conflict', 'no share', 'stopped'] as const;
 

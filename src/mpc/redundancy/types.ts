@@ -14,15 +14,6 @@ import type { StoppedKeys } from '../keys/stopped-keys.ts';
 import type { Protection } from '../protection/protection.ts';
 import type { Sealer } from '../protection/seal.ts';
 
-/** The contents of a host's newest backup, for one key. */
-export interface BackupFacts {
-  readonly createdAtMs: number;
-  /** The links of which the backup has a share, newest first. */
-  readonly links: readonly LinkRef[];
-  /** Null if the backup lacks the key, or an earlier release recorded the backup. */
-  readonly configHash: string | null;
-}
-
 /**
  * The condition of a host's share of the link that this host considers current.
  *
@@ -50,8 +41,8 @@ export interface HolderReport {
   readonly sealProblem?: 'unsealed' | 'mismatched';
   /** The other links of which the host says that it has a share, newest first. */
   readonly retained: readonly LinkRef[];
-  /** Null if the host has no backup, and undefined if that is not known. */
-  readonly backup: BackupFacts | null | undefined;
+  /** Whether the host has sent a receipt, or is this host. */
+  readonly isChecked: boolean;
 }
 
 export interface Measurement {

@@ -7,7 +7,7 @@
 
 import type { AccessLists } from '../../access/replication/service.ts';
 import type { StatementVerifier } from '../../access/verifier.ts';
-import type { KeyId, PeerId } from '../../base/brands.ts';
+import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, Gossip, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { PeerSpeed } from '../../base/slow-peers.ts';
 import type { RosterView } from '../../roster/types.ts';
@@ -21,7 +21,6 @@ import type { PolicyHook } from '../policy/policy-program.ts';
 import type { PartyPool } from '../pool.ts';
 import type { Protection } from '../protection/protection.ts';
 import type { Sealer } from '../protection/seal.ts';
-import type { BackupFacts } from '../redundancy/types.ts';
 import type { SessionStore } from '../sessions/store.ts';
 import type { PartySettings } from '../settings.ts';
 
@@ -125,8 +124,6 @@ export interface PartyDeps {
   readonly suites: Suites;
   /** The operator's external program that allows or denies each signing request, if configured. */
   readonly policyProgram?: PolicyHook;
-  /** Describes this host's newest backup. Returns undefined if there is none. */
-  readonly lastBackup?: (keyId: KeyId) => BackupFacts | undefined;
   /** A host's name for suggested commands. By default, they contain peer ids. */
   readonly nameOf?: (peer: PeerId) => string;
   /** The roster epoch that removed a host, for suggested commands. */

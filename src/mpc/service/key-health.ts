@@ -6,6 +6,7 @@
 
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../base/errors.ts';
+import { backupsOfKey } from '../../base/previous-release.ts';
 import type { RedundancyView } from '../api/responses.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
@@ -39,7 +40,7 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
     ...(status === 'stale' && !lacksShare(report) && { share: 'outdated' }),
     isUnconfirmed: false,
     ...ownUse(entry, deps),
-    backup: deps.lastBackup?.(key.keyId) ?? null,
+    isChecked: true,
   });
   const holders = measurement.holders.map((one) => (one.peerId === self ? updated(one) : one));
   return assessKey({
@@ -89,6 +90,7 @@ export function redundancyView(entry: KeyEntry, services: KeyServices): Redundan
   };
   return {
     ...counts,
+    backups: backupsOfKey(snapshot?.isCurrent === true),
     holders: holders.map(({ peerId, share, checkedAtMs, problem }) => ({
       peerId,
       share,

@@ -21,7 +21,7 @@ import type { KeyAvailability } from '../../node/key-availability.ts';
 import type { PendingChangeView } from '../../schemas/schemas.ts';
 import { redactText } from '../../system/log/redact.ts';
 import { type ExpiryState, userExpiryText } from '../access-risks.ts';
-import { badShareText, notRestorableRisk, retainedText } from '../key-risks.ts';
+import { badShareText, retainedText } from '../key-risks.ts';
 import type { RiskHost } from '../risk-facts.ts';
 import { keysPhrase, listNames } from '../risk-text.ts';
 import { expiryText, nameOrPlaceholder } from '../token-warnings.ts';
@@ -31,7 +31,6 @@ const KEY_PROBLEMS = {
   'key.no-spare': (keys) => `${keysPhrase(keys, 'has', 'have')} no spare holder`,
   'key.cannot-sign': (keys) =>
     `${keysPhrase(keys, 'has', 'have')} too few holders available and cannot be used`,
-  'key.no-backup': (keys, naming) => notRestorableRisk(keys, naming).text,
   'key.old-shares': (keys, naming) =>
     retainedText(keys, naming.nameOf(naming.self as PeerId), naming),
 } satisfies Record<string, (keys: readonly KeyAvailability[], naming: Naming) => string>;
@@ -40,6 +39,7 @@ export type KeyEvent = keyof typeof KEY_PROBLEMS;
 /** The risks and notes that are sent with the text that `bzzz status` shows. */
 export const RISK_EVENTS = {
   'identity.copied': 'identity-copied',
+  'key.no-backup': 'no-backup',
   'snapshot.missing': 'no-snapshot',
   'snapshot.old': 'snapshot-old',
   'snapshot.failed': 'snapshot-failed',

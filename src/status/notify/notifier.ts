@@ -14,7 +14,6 @@
 import type { User } from '../../access/types.ts';
 import { dueTokens } from '../../auth/token-lifecycle.ts';
 import type { TokenInfo } from '../../auth/token-store.ts';
-import { BACKUP_GRACE_MS } from '../../backup/last-backup.ts';
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -78,14 +77,17 @@ const ROSTER_DELAY_MS = 6_000;
 /** Leaves time to finish setting up a CA, and for a host to catch up after a start. */
 const CA_DELAY_MS = 600_000;
 
+const SETUP_DELAY_MS = 3_600_000;
+
 /** These delays leave time for retries, and for an operator to set the list on every host. */
 const RISK_DELAYS: readonly (readonly [RiskEvent, ms: number])[] = [
   ['identity.copied', 0],
-  ['snapshot.missing', BACKUP_GRACE_MS],
+  ['key.no-backup', SETUP_DELAY_MS],
+  ['snapshot.missing', SETUP_DELAY_MS],
   ['snapshot.old', 600_000],
   ['snapshot.failed', 600_000],
   ['recovery.mismatch', 0],
-  ['recovery.unprotected', BACKUP_GRACE_MS],
+  ['recovery.unprotected', SETUP_DELAY_MS],
   ['access.fork', 0],
   ['access.missing', 600_000],
   ['access.suspended', 600_000],
@@ -98,6 +100,7 @@ const RISK_DELAYS: readonly (readonly [RiskEvent, ms: number])[] = [
  */
 const LOCAL_EVENTS: readonly RiskEvent[] = [
   'identity.copied',
+  'key.no-backup',
   'snapshot.failed',
   'recovery.mismatch',
   'recovery.unprotected',
@@ -132,7 +135,7 @@ export class OutageTracker {
     const down = this.#down.observe(downNow, nowMs, delayMs);
     // A host does not know that it was reported as down, so it cannot report its own return.
     const sends = isSender((peerId) => this.#down.isRaised(peerId) || down.cleared.has(peerId));
-    const { depleted, unusable, badShare, notRestorable, retaining } = keysAtRisk(facts.keys);
+    const { depleted, unusable, badShare, retaining } = keysAtRisk(facts.keys);
     const report = (
       event: KeyEvent,
       keys: readonly KeyAvailability[],
@@ -184,11 +187,6 @@ export class OutageTracker {
       ...report('key.bad-share', badShare),
       ...report('key.no-spare', depleted),
       ...report('key.cannot-sign', unusable),
-      ...report(
-        'key.no-backup',
-        isIgnored('key-backups', facts.ignored) ? [] : notRestorable,
-        BACKUP_GRACE_MS,
-      ),
       ...report('key.old-shares', retaining, RETAINED_MS),
       ...ofRisks,
       ...ofUsers,

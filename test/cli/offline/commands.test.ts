@@ -17,9 +17,7 @@ import { schnorr } from '@noble/curves/secp256k1.js';
 import { bech32 } from '@scure/base';
 import { Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { collect } from '../../../src/backup/collect.ts';
 import type { BackupItem } from '../../../src/backup/contents.ts';
-import { encryptBackup } from '../../../src/backup/file.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { derivePublicKey } from '../../../src/client/wallets/addresses.ts';
 import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
@@ -35,8 +33,9 @@ import { Secret } from '../../../src/threshold/secret.ts';
 import { FROST_SUITES, SUITES } from '../../../src/threshold/suite-names.ts';
 import { verifyEcdsa } from '../../../src/threshold/suites/ecdsa.ts';
 import { frostSuiteOf, suiteOf } from '../../../src/threshold/suites/index.ts';
-import { all, exclusive, identity, passphrase, stream } from '../../backup/contents.ts';
+import { head, passphrase } from '../../backup/contents.ts';
 import { forever, TestCluster, until } from '../../mpc/service/cluster.ts';
+import { backupItems, encryptBackup } from '../../support/backups.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { inProcess, type Ran, start } from '../harness.ts';
 
@@ -70,20 +69,14 @@ async function check(files: string) {
 let cluster: TestCluster;
 const keyOf = (name: string): KeyInfo => cluster.node(0).deps.keyring.get(name).key;
 
-function backupOf(host: number) {
+async function backupOf(host: number) {
   const { disk, deps, peerId, clock } = cluster.node(host);
   const salt = new Uint8Array(16);
   const genesis = createGenesis({ name: 'lab', salt, founder: peerId, founderName: `h${host}` });
-  const roster = { self: peerId, view: cluster.roster(), exclusive };
-  const files = { key: identity, genesis };
-  return collect({
-    store: memoryKeyValue(disk),
-    keystore: deps.keystore,
-    roster,
-    files,
-    boot: 1,
-    clock,
-  });
+  const { clusterId, clusterName } = cluster.roster();
+  const own = { createdAtMs: clock.wallMs(), self: peerId, genesis: genesis.bytes };
+  const items = await backupItems(memoryKeyValue(disk), deps.keystore);
+  return { head: { ...head(), ...own, clusterId, clusterName }, items };
 }
 
 /** The active shares and current states in each file, whether or not its host had erased the others. */
@@ -95,17 +88,10 @@ const isCurrent = (item: BackupItem): boolean =>
 
 /** Host 1 writes format version 2, and the others version 1. */
 async function save(file: string, host: number, given?: readonly BackupItem[], words = passphrase) {
-  const { head, items } = backupOf(host);
-  const saved = given ?? (await all(items)).filter(isCurrent);
+  const { head, items } = await backupOf(host);
+  const saved = given ?? items.filter(isCurrent);
   contents.set(file, saved);
-  const backup = { head, items: stream(await all(stream(saved))) };
-  const made = await encryptBackup(
-    backup,
-    words,
-    systemRandom,
-    host === 1 ? { maxV1Bytes: 0 } : {},
-  );
-  write(file, made.version === 1 ? made.file : Buffer.concat(await all(made.parts)));
+  write(file, await encryptBackup(head, saved, words, host === 1 ? 2 : 1));
 }
 
 beforeAll(async () => {

@@ -315,7 +315,6 @@ export const topics: Record<string, Samples> = {
         isStopped: false,
         sealed: { recipient: 'age1a', seal: bytes(9), needsRefresh: false, hostSeals: [sid] },
         links: [{ sid, epoch: 3, threshold: 2 }],
-        backup: { createdAtMs: 1_000, links: [{ sid, epoch: 3, threshold: 2 }], configHash: null },
       },
       claimCodec.encode,
       claimCodec.decode,

@@ -164,7 +164,6 @@ const announcement: Announcement = {
   name: 'host-a',
   settings: [['dht.replication', '3']],
   echo: peer,
-  backupOutdated: true,
 };
 
 const announced = (announcement: Announcement) =>
@@ -177,7 +176,7 @@ const announced = (announcement: Announcement) =>
 export const topics: Record<string, Samples> = {
   announce: {
     message: announced(announcement),
-    restored: announced({ ...announcement, backupMissing: true, restored: 'voter' }),
+    restored: announced({ ...announcement, restored: 'voter' }),
     programs: announced({ ...announcement, programs: { ready: ['worker'], failed: ['cron'] } }),
     notify: announced({ ...announcement, notify: { receiver: 'ab'.repeat(8), sinceMs: 1_000 } }),
   },

@@ -19,8 +19,6 @@ const key = (change: Partial<KeyAge> = {}): KeyAge => ({
   status: 'active',
   stored: true,
   removedHolders: [],
-  sid: 'link',
-  configHash: 'rules',
   isRefreshable: true,
   ...change,
 });

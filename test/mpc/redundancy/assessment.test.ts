@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { assessKey, type Remedy } from '../../../src/mpc/redundancy/assessment.ts';
 import { remedyText } from '../../../src/mpc/redundancy/remedy-text.ts';
-import { backupOf, type HostState, type Hosts, keyFacts, link } from '../../support/key-facts.ts';
+import { type HostState, type Hosts, keyFacts, link } from '../../support/key-facts.ts';
 
 const assess = (changes: Hosts, self = 'attic') =>
   assessKey(keyFacts({ attic: {}, cellar: {}, shed: {}, ...changes }, 2, self));
@@ -12,11 +12,11 @@ function advice(changes: Hosts, self = 'attic'): string | undefined {
   return remedy && remedyText(remedy, 'ca', { self, nameOf: String }).text;
 }
 
-const unknown: HostState = { share: 'unknown', backup: undefined };
+const unknown: HostState = { share: 'unknown', isChecked: false };
 const gone: HostState = { ...unknown, isOffline: true };
 const damaged: HostState = { share: 'damaged' };
-const empty: HostState = { share: 'missing', backup: null };
-const old: HostState = { share: 'outdated', retained: [link(1)], backup: backupOf(1) };
+const empty: HostState = { share: 'missing' };
+const old: HostState = { share: 'outdated', retained: [link(1)] };
 const ahead: HostState = { share: 'outdated', retained: [link(3)] };
 const rival = (epoch: number): HostState => ({
   ...empty,
@@ -45,7 +45,7 @@ describe('an unusable protected key', () => {
   it.each<[string, Hosts]>([
     ['no share', { attic: empty, cellar: empty, shed: empty }],
     ['one share of each epoch', { cellar: old, shed: empty }],
-    ['a share in a backup', { cellar: damaged, shed: empty }],
+    ['one intact share', { cellar: damaged, shed: empty }],
     ['restored holders', { attic: restored, cellar: restored }],
   ])('has the same remedy with %s', (_, hosts) => {
     expect(remedyText(remedyOf(hosts)!, 'ca', { self: 'attic', nameOf: String }).text).toBe(
@@ -100,7 +100,7 @@ it('suggests no recovery that this host would refuse for lowering the threshold'
 
 it('leaves out a participant with a lower threshold if the others have enough shares', () => {
   const barn = { ...old, conflict: { configHash: 'other', epoch: 9, threshold: 2 } };
-  const kept = { ...old, retained: [link(1, 3)], backup: null };
+  const kept = { ...old, retained: [link(1, 3)] };
   const facts = keyFacts({ attic: kept, cellar: kept, shed: kept, barn }, 3, 'attic');
   expect(assessKey(facts).remedy).toMatchObject({
     action: 'recover-key',
@@ -136,7 +136,6 @@ it('suggests a recovery instead of trusting holders that have not proved their s
 it('raises no alarm for unchecked shares, and does not count them as verified', () => {
   expect(assess({ cellar: unknown, shed: unknown })).toMatchObject({
     ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },
-    backups: { state: 'unknown', needed: [] },
   });
   expect(assess({ shed: { ...unknown, share: 'outdated' } }).state).toBe('healthy');
   expect(assess({ shed: { ...empty, role: 'delegate' } }).state).toBe('healthy');
@@ -144,7 +143,7 @@ it('raises no alarm for unchecked shares, and does not count them as verified', 
 
 it('does not wait for an exported share to help with a repair', () => {
   const { remedy } = assess({ cellar: damaged, shed: { ...empty, role: 'delegate' } });
-  expect(remedy?.action).toBe('restore');
+  expect(remedy?.action).toBe('none');
 });
 
 it.each<[string, Hosts, RegExp]>([
@@ -200,9 +199,9 @@ it.each<[string, Hosts, RegExp]>([
     /^bring cellar, shed back online; .*--participants attic,barn`/,
   ],
   [
-    'a second share only in a backup',
+    'one intact share',
     { cellar: damaged, shed: empty },
-    /key recover .* starting on cellar .*`--from FILE/,
+    /if you have host backups, .*backup verify.*key recover ca .*--from FILE/,
   ],
   [
     'an offline host that may have an old share',
@@ -224,9 +223,9 @@ it.each<[string, Hosts, RegExp]>([
     /key trust ca other`$/,
   ],
   [
-    'a removed holder and a second share only in a backup',
+    'a removed holder and one other share',
     { cellar: damaged, shed: { removedAt: 5 } },
-    /^invite the removed holders .*; if that is not possible, run `sudo bzzz key recover/,
+    /invite the removed holders/,
   ],
   ['a refresh that this host missed', { cellar: ahead, shed: ahead }, /^run `bzzz doctor`/],
   ['a lost and a removed holder', { cellar: gone, shed: { removedAt: 5 } }, /online; .*-epoch 4/],
@@ -255,43 +254,6 @@ it('never proposes a removed holder as a voter, because it may be stolen', () =>
   }
 });
 
-describe('the newest backups', () => {
-  const backups = (...all: HostState['backup'][]) =>
-    assess({ attic: { backup: all[0] }, cellar: { backup: all[1] }, shed: { backup: all[2] } })
-      .backups;
-
-  it('need a threshold of shares of one link', () => {
-    expect(backups(backupOf(2), backupOf(2), null)).toEqual({
-      state: 'current',
-      epoch: 2,
-      needed: ['shed'],
-    });
-    expect(backups(backupOf(2, 1), backupOf(1), null)).toMatchObject({
-      state: 'earlier',
-      epoch: 1,
-    });
-    expect(backups(backupOf(2), backupOf(1), backupOf(0))).toEqual({
-      state: 'insufficient',
-      needed: ['cellar', 'shed'],
-    });
-    expect(backups(backupOf(2), null, undefined).state).toBe('unknown');
-    expect(backups(null, null, undefined).state).toBe('none');
-  });
-
-  it('do not combine rival links, or count one host twice', () => {
-    const other = { ...backupOf(), links: [{ ...link(7), epoch: 2 }] };
-    expect(backups(backupOf(2, 2), other, null).state).toBe('insufficient');
-    expect(backups({ ...other, links: [link(1, 1)] }, null, null).state).toBe('insufficient');
-  });
-
-  it('are outdated by a rule change', () => {
-    const earlier = { ...backupOf(2), configHash: 'earlier' };
-    expect(backups(earlier, backupOf(2), { ...earlier, configHash: null }).needed).toEqual([
-      'attic',
-    ]);
-  });
-});
-
 describe('hosts that do not hold the key', () => {
   const forger: HostState = { ...rival(9), isFormer: true };
   const former: HostState = { ...old, isFormer: true };
@@ -317,12 +279,6 @@ describe('hosts that do not hold the key', () => {
   it('are not suggested as successors, because any voter can admit them', () => {
     expect(advice({ shed: { removedAt: 5 }, barn: former })).toContain('replace shed NEW`');
   });
-
-  it('cannot claim backups of the current shares', () => {
-    const [none, liar] = [{ backup: null }, { ...former, backup: backupOf(2) }];
-    const hosts = { attic: none, cellar: none, shed: none, barn: liar, loft: liar };
-    expect(assess(hosts).backups.state).not.toBe('current');
-  });
 });
 
 it('a dispute with hosts that have gone offline does not hide the remedy', () => {
@@ -337,14 +293,18 @@ it('a dispute with hosts that have gone offline does not hide the remedy', () =>
 });
 
 it('suggests a removed former holder that never reported, if its old share is the last resort', () => {
-  const fallback = (attic: HostState, shed: HostState = { isOffline: true, backup: null }) => {
-    const facts = keyFacts({ attic, cellar: {}, shed, barn: { isFormer: true, removedAt: 7 } });
+  const fallback = (attic: HostState) => {
+    const facts = keyFacts({
+      attic,
+      cellar: {},
+      shed: gone,
+      barn: { isFormer: true, removedAt: 7 },
+    });
     const measurement = { ...facts.measurement, formerHolders: [] };
     return assessKey({ ...facts, measurement }).remedy?.otherwise;
   };
-  expect(fallback(old)).toMatchObject({ action: 'recover-roster', hosts: ['barn'], fromEpoch: 6 });
-  expect(fallback(empty)).toBeUndefined();
-  expect(fallback(old, gone)).toMatchObject({
+  expect(fallback(empty)?.otherwise).toBeUndefined();
+  expect(fallback(old)).toMatchObject({
     action: 'restore',
     otherwise: { action: 'recover-roster', hosts: ['barn'] },
   });
@@ -367,7 +327,7 @@ it('suggests removed former holders if only they can have a threshold of shares'
     otherwise: { action: 'recover-roster' },
   });
   // This host reported before its removal that it has no share.
-  expect(remedyWith({ ...removed, ...empty })).toMatchObject({ action: 'none' });
+  expect(remedyWith({ ...removed, ...empty, isChecked: true })).toMatchObject({ action: 'none' });
 });
 
 describe('the text of a remedy', () => {

@@ -1,8 +1,8 @@
 /** Tests seal sets, host seals and restored hosts, with real party services in one process. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { keysWithoutBackup } from '../../../src/backup/last-backup.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { keysWithoutSnapshot } from '../../../src/mpc/keys/key-age.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
@@ -275,7 +275,7 @@ describe('the seals for a snapshot', () => {
   it('stay current on every host through a refresh, but not a change of rules', async () => {
     const { nodes, cluster, fixture } = await start(4);
     const [a, , , d] = nodes;
-    const gaps = () => keysWithoutBackup(a.party.keyAges(), undefined).length;
+    const gaps = () => keysWithoutSnapshot(a.party.keyAges()).length;
     expect(gaps()).toBe(1);
     const { coverage = '' } = await collect(d);
     await d.party.redundancy.snapshotSaved({ createdAtMs: Date.now(), coverage: [coverage] });

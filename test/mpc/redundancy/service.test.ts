@@ -2,7 +2,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { claimCodec, receiptsRpc } from '../../../src/mpc/redundancy/receipt.ts';
 import { MAX_RETAINED_LINKS } from '../../../src/mpc/redundancy/service.ts';
-import type { BackupFacts } from '../../../src/mpc/redundancy/types.ts';
 import { steadySleep } from '../../support/steady-clock.ts';
 import {
   type ClusterOptions,
@@ -269,19 +268,12 @@ describe('a receipt', () => {
     },
   );
 
-  it('reports a stopped key and a new backup, after which the hosts fall silent', async () => {
-    let backup: BackupFacts | undefined;
-    const { cluster, nodes } = await start(3, {
-      patchDeps: (_, deps) => ({ ...deps, lastBackup: () => backup }),
-    });
+  it('reports a stopped key, after which the hosts fall silent', async () => {
+    const { cluster, nodes } = await start(3);
     const [a, b] = nodes;
     await b.party.stopKey(key);
     await until('a knows', () => reportOf(a, b)?.isStopped === true);
-    expect(reportOf(a, b)).toMatchObject({ share: 'verified', backup: null });
-    backup = { createdAtMs: 5, links: [], configHash: entryAt(b).configHash };
-    b.party.redundancy.backupChanged();
-    await until('all know', () => nodes.every((node) => reportOf(node, b)?.backup !== null));
-    expect(reportOf(a, b)?.backup).toEqual(backup);
+    expect(reportOf(a, b)).toMatchObject({ share: 'verified' });
     await idle(nodes);
     await checkAll(nodes);
     const activity = () => [cluster.net.frames.length, a.party.redundancy.changes];

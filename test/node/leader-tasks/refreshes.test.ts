@@ -38,7 +38,6 @@ function world(failing = false) {
     log: quietLogger,
     keys: (): readonly KeyAge[] => [
       {
-        configHash: 'rules',
         isRefreshable: true,
         keyId: 'ab'.repeat(32),
         name: 'k',
@@ -47,7 +46,6 @@ function world(failing = false) {
         status: 'none',
         stored: false,
         removedHolders: [],
-        sid: 'link',
       },
     ],
     submit: async (subject: string, id: string) => {

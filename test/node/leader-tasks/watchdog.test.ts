@@ -56,8 +56,6 @@ describe('the key refresh task', () => {
     status: 'active',
     stored: true,
     removedHolders: [],
-    sid: 'link',
-    configHash: 'rules',
     isRefreshable: true,
   });
   const keys = () => ['a', 'b', 'c'].map(due);

@@ -42,8 +42,6 @@ interface Pretense {
   readonly state: KeyEntry | undefined;
   /** The only link of which they admit to having a share. */
   readonly link: LinkRef;
-  /** The link that their backups are said to contain. */
-  readonly saved: LinkRef;
   /** Whether they answer challenges without any receipt. */
   readonly withholdsReceipts: boolean;
 }
@@ -215,7 +213,7 @@ export class Adversary {
 /** Returns the false response to a request, if the pretense covers its topic. */
 function pretend(
   { topic, body }: Sent,
-  { state: entry, link, saved, withholdsReceipts }: Pretense,
+  { state: entry, link, withholdsReceipts }: Pretense,
 ): Uint8Array | undefined {
   const state = entry ? { config: entry.configHash, link: entry.key.sid } : null;
   if (topic === TOPICS.keyState && entry)
@@ -240,7 +238,6 @@ function pretend(
     share: 'missing',
     isStopped: false,
     links: [link],
-    backup: { createdAtMs: 0, links: [saved], configHash: null },
   });
   const receipts = receiptsRpc.request
     .decode(body)

@@ -1,18 +1,14 @@
 /**
- * Backups and restores, with the real code for both but without the encrypted file. Each operator
+ * Backups and restores, with the real code for the restore but without the encrypted file. Each operator
  * keeps only the newest backup.
  */
 
-import { type CollectDeps, collect } from '../../../src/backup/collect.ts';
 import type { BackupHead, BackupItem } from '../../../src/backup/contents.ts';
-import { type BackupRecord, backupOfKey, lastBackup } from '../../../src/backup/last-backup.ts';
 import { readBackupKeys } from '../../../src/backup/read-keys.ts';
-import { BackupRecorder } from '../../../src/backup/recorder.ts';
 import { fillStore } from '../../../src/backup/restore.ts';
-import type { KeyId } from '../../../src/base/brands.ts';
 import type { RecoverKeyRequest } from '../../../src/mpc/api/requests.ts';
-import type { BackupFacts } from '../../../src/mpc/redundancy/types.ts';
-import { testKey, testRandom } from '../../support/world.ts';
+import { backupItems } from '../../support/backups.ts';
+import { testRandom } from '../../support/world.ts';
 import { Disk, STEADY_USER } from '../disk.ts';
 import type { Host } from '../sessions/host.ts';
 import { KEY_SOURCE } from '../sessions/process.ts';
@@ -25,12 +21,6 @@ interface BackupFile extends Copy {
   readonly items: readonly BackupItem[];
   readonly hasList: boolean;
 }
-
-/** A simulated host keeps its identity and its roster outside its disk. */
-const FILES = {
-  key: await testKey('backup'),
-  genesis: { bytes: new Uint8Array() },
-} as CollectDeps['files'];
 
 /** Returns the file as if it had been decrypted. The reader may wipe the shares. */
 const open = ({ head, items }: BackupFile) => ({
@@ -47,8 +37,6 @@ const open = ({ head, items }: BackupFile) => ({
 export class Backups {
   readonly #world: World;
   readonly #files = new Map<Host, BackupFile>();
-  /** What each daemon has recorded about its last backup. */
-  readonly #records = new Map<Host, BackupRecord | undefined>();
 
   constructor(world: World) {
     this.#world = world;
@@ -60,15 +48,6 @@ export class Backups {
 
   discard(host: Host): void {
     this.#files.delete(host);
-  }
-
-  /** A host that was restored from a snapshot does not know of its backup. */
-  isRecorded(host: Host): boolean {
-    return this.#records.get(host) !== undefined;
-  }
-
-  factsOf(host: Host, keyId: KeyId): BackupFacts | undefined {
-    return backupOfKey(this.#records.get(host), keyId);
   }
 
   /** Reads a host's file as `key recover --from` does. */
@@ -88,28 +67,15 @@ export class Backups {
     const { process } = host;
     const disk = census.diskOf(host);
     if (process?.deps === undefined || !census.canLose([this.of(host)])) return;
-    const { keystore, keyring, clock } = process.deps;
+    const { keystore, clock } = process.deps;
     const store = host.disk.port(process);
-    const roster: CollectDeps['roster'] = {
-      self: host.id,
-      view: world.roster,
-      exclusive: (read) => read(world.rosterLog.chain),
-    };
     await command(world, host, 'backup', async (party) => {
-      const recorder = new BackupRecorder(world.suites, keyring);
-      const { head, items: stream } = collect({
-        store,
-        keystore,
-        roster,
-        files: FILES,
-        boot: process.boot,
-        clock,
-      });
-      const items: BackupItem[] = [];
-      for await (const item of stream) {
-        recorder.add(item);
-        items.push(item);
-      }
+      const { clusterId, clusterName } = world.roster;
+      // A simulated host keeps its identity and its roster outside its disk.
+      const files = { identity: new Uint8Array(), genesis: new Uint8Array() };
+      const own = { createdAtMs: clock.wallMs(), self: host.id, boot: process.boot };
+      const head = { ...own, clusterId, clusterName, ...files };
+      const items = await backupItems(store, keystore);
       const shares = new Set(
         items.flatMap((item) => ('share' in item ? census.identify(item.share) : [])),
       );
@@ -126,8 +92,6 @@ export class Backups {
         hadSet: disk.hadSet,
         hasList: party.protection.list.length > 0,
       });
-      this.#records.set(host, recorder.finish(head.createdAtMs));
-      party.redundancy.backupChanged();
     });
   }
 
@@ -139,7 +103,7 @@ export class Backups {
     world.say(`${host.name}: restore`);
     world.stats.restores++;
     const disk = await this.toDisk(file);
-    this.install(host, disk, file, await lastBackup(disk.port(STEADY_USER).sub('node')));
+    this.install(host, disk, file);
   }
 
   /** Restores a backup onto a new disk. */
@@ -155,16 +119,10 @@ export class Backups {
   }
 
   /** Starts a host on a disk that was restored from a backup or a snapshot. */
-  install(
-    host: Host,
-    disk: Disk,
-    file: Pick<Copy, 'applied'>,
-    record: BackupRecord | undefined,
-  ): void {
+  install(host: Host, disk: Disk, file: Pick<Copy, 'applied'>): void {
     const world = this.#world;
     host.kill(false);
     host.disk = disk;
-    this.#records.set(host, record);
     for (const sid of file.applied) world.census.diskOf(host).applied.add(sid);
     world.authority.forget(host);
     host.staysDown = false;

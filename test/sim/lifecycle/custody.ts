@@ -2,7 +2,7 @@
 import { command } from './commands.ts';
 import { maybeDisrupt } from './disruptions.ts';
 import type { Step } from './steps.ts';
-import { checkBackups } from './truthful.ts';
+import { checkSnapshot } from './truthful.ts';
 
 /** Brings the list up to date on some or all of the hosts. */
 export const setList: Step = async (world, rng) => {
@@ -31,7 +31,7 @@ export const snapshot: Step = async (world, rng) => {
   if (by === undefined) return;
   await world.snapshots.save(by);
   await world.settle();
-  if (world.viewOf(by)?.redundancy?.snapshot?.isCurrent) checkBackups(world, by);
+  if (world.viewOf(by)?.redundancy?.snapshot?.isCurrent) checkSnapshot(world, by);
 };
 
 export const loseSnapshot: Step = (world) => {

@@ -19,7 +19,7 @@ import { command, doctor, trustKey } from './commands.ts';
 import { maybeAbsent } from './disruptions.ts';
 import { forgeChange, forgeLink, wallMs } from './forgery.ts';
 import type { Step } from './steps.ts';
-import { checkAdvice, checkBackups, checkSources } from './truthful.ts';
+import { checkAdvice, checkSnapshot, checkSources } from './truthful.ts';
 import type { World } from './world.ts';
 
 /**
@@ -73,7 +73,6 @@ export const deceive: Step = async (world, rng) => {
   adversary.pretense = {
     state,
     link,
-    saved: { sid: real.key.sid, epoch: real.key.epoch, threshold: real.key.threshold },
     withholdsReceipts,
   };
   await adversary.during('two-faced', async () => {
@@ -81,7 +80,7 @@ export const deceive: Step = async (world, rng) => {
     await doctor(world, victim);
     await world.settle();
     checkAdvice(world);
-    checkBackups(world, victim);
+    checkSnapshot(world, victim);
     const canCorrect =
       witness &&
       world.reaches(victim, witness) &&

@@ -209,12 +209,6 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     seed: 13,
   },
   {
-    name: 'backups of different links are counted together',
-    edits: [edit('mpc/redundancy/assessment.ts', 'found.get(id) ??', '[...found.values()][0] ??')],
-    expects: 'TRUTHFUL',
-    seed: 11,
-  },
-  {
     name: 'a completed change expires',
     edits: [
       edit(
@@ -277,14 +271,6 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     expects: 'TRUTHFUL',
     seed: 148,
   },
-  {
-    name: 'former holders can claim backups of the current shares',
-    edits: [
-      edit('mpc/redundancy/assessment.ts', 'sid !== key.sid || isHolder(key, host.peerId)', 'true'),
-    ],
-    expects: 'TRUTHFUL',
-    seed: 38,
-  },
 
   // Seal sets
   {
@@ -302,12 +288,6 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     ],
     expects: 'RECOVERABLE',
     seed: 362,
-  },
-  {
-    name: 'backups omit the seal sets',
-    edits: [edit('backup/collect.ts', "[SEALS_TABLE, ''],", '')],
-    expects: 'RECOVERABLE',
-    seed: 373,
   },
   {
     name: 'a wipe leaves the seals',

@@ -16,7 +16,7 @@ import { maybeAbsent, maybeDisrupt } from './disruptions.ts';
 import { wait } from './faults.ts';
 import { followRemedy, recoverKey } from './remedies.ts';
 import type { Step } from './steps.ts';
-import { checkBackups } from './truthful.ts';
+import { checkSnapshot } from './truthful.ts';
 import { names, type World } from './world.ts';
 
 /** Defines a step that runs on a host that shows the key as active. */
@@ -175,7 +175,7 @@ export const backup: Step = async (world, rng) => {
   if (by === undefined) return;
   await doctor(world, by);
   await world.settle();
-  checkBackups(world, by);
+  checkSnapshot(world, by);
 };
 
 /** Restores some of the hosts that have lost their disks. */

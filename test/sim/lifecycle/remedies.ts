@@ -14,9 +14,11 @@
  *   replaced recovery keys, they restore every host from one snapshot that their recovery keys
  *   open. They may first have to save it from a disk or a backup.
  */
+import { isHolder } from '../../../src/mpc/keys/key-entry.ts';
 import type { Remedy } from '../../../src/mpc/redundancy/assessment.ts';
 import { remedyText } from '../../../src/mpc/redundancy/remedy-text.ts';
 import type { Host } from '../sessions/host.ts';
+import { holds } from './census.ts';
 import { command, doctor, isSoundGroup, repairKey, reshareKey, trustKey } from './commands.ts';
 import { Impostor } from './thief.ts';
 import { ids, names, type World } from './world.ts';
@@ -117,7 +119,6 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
     case 'reshare':
       return replace(world, on.find((host) => !world.isFaulty(host)) ?? by, hosts);
     case 'restore':
-      if (on.length > 0) return recoverKey(world, on, hosts);
       return onEach(
         hosts.filter(({ staysDown }) => staysDown),
         async (host) => {
@@ -131,9 +132,26 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
     case 'recover-roster':
       return readmit(world, by, remedy.fromEpoch);
     case 'wait':
-    case 'none':
       return false;
+    case 'none':
+      return recoverFromBackups(world, by);
   }
+}
+
+/** `backup verify` shows the operators which hosts have enough shares of one link in their files. */
+async function recoverFromBackups(world: World, by: Host): Promise<boolean> {
+  const { census, backups } = world;
+  const present = world.online.filter((host) => world.reaches(by, host) && world.isMember(host));
+  for (const link of census.links.toReversed()) {
+    const hosts = present.filter((host) => isHolder(link, host.id));
+    const withFiles = hosts.filter((host) => holds(backups.of(host), link));
+    const having = hosts.filter(
+      (host) => withFiles.includes(host) || holds(census.diskOf(host), link),
+    );
+    if (withFiles.length === 0 || having.length < link.threshold) continue;
+    if (await recoverKey(world, hosts, withFiles)) return true;
+  }
+  return false;
 }
 
 /** The steps after `recovery unlock`. Operators add their files only if the dry run asks for them. */

@@ -141,7 +141,7 @@ export class Snapshots {
     const flag = hosts ? ` --hosts ${names(hosts)}` : '';
     world.say(`${host.name}: snapshot restore${flag}, from before the key`);
     world.stats['restores without the key']++;
-    world.backups.install(host, disk, { applied: new Set() }, undefined);
+    world.backups.install(host, disk, { applied: new Set() });
   }
 
   /** Whether the snapshot has a host seal that the host's operator can open. */
@@ -161,7 +161,7 @@ export class Snapshots {
     if (file === undefined || disk === undefined) return;
     world.say(`${host.name}: snapshot restore${hosts ? ` --hosts ${names(hosts)}` : ''}`);
     world.stats['snapshot restores']++;
-    world.backups.install(host, disk, file, undefined);
+    world.backups.install(host, disk, file);
     const plan = hosts && planKeyRecovery(file.key, ids(hosts), { clusterId, suites });
     if (typeof plan !== 'object') return;
     authority.requestHolders(plan.config.threshold, world.holdersOf(plan.config));

@@ -1,5 +1,5 @@
 /**
- * TRUTHFUL: the shares, spare holders and backups that a host displays match the disks and files.
+ * TRUTHFUL: the shares, spare holders and snapshots that a host displays match the disks and files.
  * A host may be a day behind, and can know only about the honest hosts that it reaches. Whatever it
  * displays about the others is accepted.
  */
@@ -26,16 +26,20 @@ export async function checkDisplays(world: World): Promise<void> {
     world.stats['displays checked']++;
     const falsehood = aboutShares(world, host, key, shown);
     if (falsehood !== undefined) world.fail('TRUTHFUL', `${host.name} shows ${falsehood}`);
-    checkBackups(world, host);
+    checkSnapshot(world, host);
   }
 }
 
 /** Call this after the host has measured. */
-export function checkBackups(world: World, host: Host): void {
-  const key = world.entryOf(host)?.key;
-  const shown = world.viewOf(host)?.redundancy;
-  const falsehood = key && shown && aboutBackups(world, host, key, shown);
-  if (falsehood !== undefined) world.fail('TRUTHFUL', `${host.name} shows ${falsehood}`);
+export function checkSnapshot(world: World, host: Host): void {
+  if (!world.viewOf(host)?.redundancy?.snapshot?.isCurrent) return;
+  const exists = world.snapshots.saved.some(
+    (file) =>
+      file.key.entry.configHash === world.entryOf(host)?.configHash &&
+      opensAsListed(world, host, file),
+  );
+  if (!exists)
+    world.fail('TRUTHFUL', `${host.name} shows a current snapshot, which cannot restore the key`);
 }
 
 /** If a host shows the key as protected, its disk and the listed recovery keys can restore it. */
@@ -124,42 +128,4 @@ function aboutShares(world: World, host: Host, key: KeyInfo, shown: Shown): stri
   const faultyCounted = shown.spare + key.threshold - usable;
   if (faultyCounted >= 0 && faultyCounted <= reached.length - honest.length) return undefined;
   return `${shown.spare} spare holders, but ${usable} honest holders can use the key`;
-}
-
-function aboutBackups(
-  world: World,
-  host: Host,
-  key: KeyInfo,
-  { backups, snapshot }: Shown,
-): string | undefined {
-  if (snapshot?.isCurrent) {
-    const exists = world.snapshots.saved.some(
-      (file) =>
-        file.key.entry.configHash === world.entryOf(host)?.configHash &&
-        opensAsListed(world, host, file),
-    );
-    return exists ? undefined : 'a current snapshot, which cannot restore the key as it is';
-  }
-  const isKnown = (one: Host): boolean => !world.isFaulty(one) && world.reaches(host, one);
-  const hasNeverSaved = (one: Host): boolean =>
-    !world.isFaulty(one) && !one.staysDown && !world.backups.of(one);
-  const mayRestore = (link: KeyInfo): boolean =>
-    world.list.filter((one) =>
-      isKnown(one) || hasNeverSaved(one)
-        ? holds(world.backups.of(one), link)
-        : shareOf(one, link) !== '',
-    ).length >= link.threshold;
-  const { state, epoch } = backups;
-  if (state === 'current' || state === 'earlier') {
-    const links =
-      state === 'current' ? [key] : world.census.links.filter((link) => link.epoch === epoch);
-    return links.some(mayRestore) ? undefined : `${state} backups, which cannot restore the key`;
-  }
-  const files = world.list
-    .filter((one) => isKnown(one) && world.backups.isRecorded(one))
-    .map((one) => world.backups.of(one));
-  const current = files.filter((file) => holds(file, key) && file?.applied.has(key.sid));
-  return current.length < key.threshold
-    ? undefined
-    : `the backups as ${state}, but they are current`;
 }

@@ -247,7 +247,6 @@ export class World extends Cluster {
       ...(this.plan.guard && { access: this.users.portOf(host) }),
       restoration: host.disk.port(process).sub(RESTORATION_TABLE),
       hostState: async () => hostStateOf(host),
-      lastBackup: (keyId) => this.backups.factsOf(host, keyId),
       removedAt: (peer) => this.rosterLog.removedAt(peer),
     };
   }

@@ -43,9 +43,9 @@ function notes(facts: Partial<NodeFacts>): readonly string[] {
   return notesOf(all.node!).map(({ id, text }) => `${id}: ${text.split(', so ')[0]}`);
 }
 
-it('reports automatic refresh without a finding, which would change the exit code', () => {
-  const warnings = [warning('refresh-backups', 'it is on', 'turn it off')];
-  expect(notes({ warnings })).toEqual(['refresh-backups: it is on']);
+it('reports a note without a finding, which would change the exit code', () => {
+  const warnings = [warning('slow-host', 'it is on', 'turn it off')];
+  expect(notes({ warnings })).toEqual(['slow-host: it is on']);
 });
 
 it('reports risky rules without a finding', () => {

@@ -76,7 +76,7 @@ export function recoveryPlanText(
     added.length > 0 &&
       `${hostList(added, nameOf)} will be added to the holders, and any ${threshold} holders can compute the private key`,
     dropped.length > 0 &&
-      `${hostList(dropped, nameOf)} will no longer hold the key, so you must trust ${threshold} of the participants to keep their new shares; first back up every holder that you trust, including those left out`,
+      `${hostList(dropped, nameOf)} will no longer hold the key, so you must trust ${threshold} of the participants to keep their new shares; first copy the data directory of every holder that you trust, including those left out`,
     changesRules &&
       'this host cannot verify that the new rules ever took effect; they may have been forged, denied or abandoned',
   ].flatMap((text) => (text ? `warning: ${text}\n` : []));
@@ -113,8 +113,8 @@ export function recoveryResultText(
   }
   if (done.length > 0)
     lines.push(
-      'Run `bzzz snapshot save FILE` on one host or, without recovery keys, `bzzz backup` on every holder.',
-      'Keep the old snapshots and backups until you have verified the new ones.',
+      'Run `bzzz snapshot save FILE` on one host. It needs recovery keys (`bzzz recovery --help`).',
+      'Keep the old snapshots and backups until you have verified the new snapshot.',
     );
   return `${lines.join('\n')}\n`;
 }

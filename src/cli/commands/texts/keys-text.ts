@@ -8,11 +8,7 @@ import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { newSharesHint } from '../../../mpc/keys/delegates.ts';
 import { availabilityText, formatsOf, rulesSummary } from '../../../mpc/keys/key-labels.ts';
-import {
-  BACKUP_TEXTS,
-  PROTECTION_TEXTS,
-  shareText,
-} from '../../../mpc/redundancy/health-labels.ts';
+import { PROTECTION_TEXTS, shareText } from '../../../mpc/redundancy/health-labels.ts';
 import { caLines } from '../../../mpc/review/change.ts';
 import { guardText } from '../../../mpc/review/guard.ts';
 import type { Named } from '../../../roster/reference.ts';
@@ -164,18 +160,16 @@ function recoveryRows(
 
 function redundancyRows(key: KeyView, nameOf: NameLookup): readonly (readonly [string, string])[] {
   if (key.redundancy === undefined) return [];
-  const { holders, backups, retainedFor, remedy } = key.redundancy;
+  const { holders, retainedFor, remedy } = key.redundancy;
   const list = (peers: readonly string[]): string => peers.map(nameOf).sort().join(', ');
   const notes = holders.flatMap(({ peerId, share, problem }) => {
     if (share === 'verified' && problem === undefined) return [];
     const state = problem === undefined || problem === 'no share' ? '' : `${problem}, `;
     return `${nameOf(peerId)}: ${state}share ${shareText(key, { peerId, share })}`;
   });
-  const needed = backups.needed.length === 0 ? '' : `; back up ${list(backups.needed)}`;
   return [
     ['redundancy', [redundancyText(key), ...notes].join('; ')],
     ...(remedy === undefined ? [] : [['remedy', remedy.text] as const]),
-    ['backups', BACKUP_TEXTS[backups.state] + needed],
     ...recoveryRows(key, list),
     ...(retainedFor === undefined
       ? []

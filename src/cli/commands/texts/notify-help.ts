@@ -40,16 +40,15 @@ After 10 minutes:
   snapshot.failed, ca.certificate, ca.constraints, ca.restored, ca.list, ca.full, ca.listener,
   ca.overdue
 After an hour:
-  key.no-backup         The newest backups could not restore a key. To silence it, add
-                        key-backups to node.ignore_warnings.
+  key.no-backup         A host holds shares, but has no recovery list (finding no-backup).
   key.old-shares        A host retains old shares.
   snapshot.missing      A cluster with recovery keys has no snapshot of its current keys.
   recovery.unprotected  A holder is not on the recovery list, or has not sealed its share.
 
 Events without a description report the finding of the same name in \`bzzz help findings\`.
 
-Every host that notices the condition sends identity.copied, key.old-shares, snapshot.failed,
-access.fork, access.no-listener, ca.restored, ca.listener and the recovery events.
+Every host that notices the condition sends identity.copied, key.no-backup, key.old-shares,
+snapshot.failed, access.fork, access.no-listener, ca.restored, ca.listener and the recovery events.
 A host that was removed from the cluster sends nothing. A restart or a new notify.url drops the
 notifications that a host has not delivered yet. Failed deliveries appear in the log and the
 metrics. The warning notify-failing lasts until a delivery or this command succeeds.

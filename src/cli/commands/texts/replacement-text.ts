@@ -153,10 +153,9 @@ export function progressText(view: ReplacementView, nameOf: NameLookup): string 
 
 export function resultText(view: ReplacementView, nameOf: NameLookup): string {
   const others = view.keys.filter(({ state }) => state !== 'done');
-  const holders = new Set(view.keys.flatMap((key) => (key.state === 'done' ? key.holders : [])));
   const reminder =
-    holders.size === 0
+    others.length === view.keys.length
       ? ''
-      : `Earlier snapshots and backups lack the new shares. Run \`bzzz snapshot save FILE\` on one host or, without recovery keys, \`bzzz backup\` on ${hostList([...holders], nameOf)}.\n`;
+      : 'Earlier snapshots lack the new shares. Run `bzzz snapshot save FILE` on one host.\n';
   return `${movedText(view)}\n${groups(others, (key) => stateText(key, nameOf))}${decisionsText(view, nameOf)}${reminder}`;
 }

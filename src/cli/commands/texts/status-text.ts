@@ -117,10 +117,7 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['voters', s.voters],
     ['peers', s.peers],
     ['keys', s.keys],
-    ...backupRow(s),
-    ...(s.backup.snapshotAt === undefined
-      ? []
-      : [['snapshot', s.backup.snapshotAt ?? 'none'] as const]),
+    ...snapshotRow(s),
     ['record store', `${Math.floor(100 * s.recordStoreUsed)} % full`],
     ['files', `${sizeText(s.storage.used)} of ${sizeText(s.storage.capacity)}`],
     ['up', durationText(s.uptimeMs)],
@@ -133,11 +130,11 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
   (s.components.length === 0 ? '' : `\n${healthText(withoutRemedies(s))}`) +
   stepsText(s.steps);
 
-function backupRow({ backup, components }: StatusResponse): readonly (readonly [string, string])[] {
-  // A user without `read` gets neither the backup nor the components.
-  if (backup.createdAt === null && components.length === 0) return [];
-  const isInSnapshot = Boolean(backup.snapshotAt) && backup.missing.length === 0;
-  return [['backup', backup.createdAt ?? (isInSnapshot ? 'covered by snapshots' : 'none')]];
+function snapshotRow({ backup }: StatusResponse): readonly (readonly [string, string])[] {
+  const { snapshotAt, missing } = backup;
+  return snapshotAt === undefined && missing.length === 0
+    ? []
+    : [['snapshot', snapshotAt ?? 'none']];
 }
 
 function approvalsRow(counts: PendingCounts | undefined): readonly (readonly [string, string])[] {

@@ -1,11 +1,10 @@
 /**
- * Opens the components that save backups of this host and snapshots of the cluster.
+ * Opens the components that save snapshots of the cluster.
  * @module
  */
 
 import { dirname } from 'node:path';
 import { HostStateReader } from '../backup/host-state.ts';
-import { BackupMaker } from '../backup/maker.ts';
 import { anchorOf } from '../backup/roster-anchor.ts';
 import { isSnapshotIntact } from '../backup/snapshot/format.ts';
 import { SnapshotSchedule } from '../backup/snapshot/schedule.ts';
@@ -17,21 +16,16 @@ import type { Core } from './core.ts';
 import type { Cas } from './open-cas.ts';
 import type { Users } from './open-users.ts';
 
-export interface Backups {
+export interface Snapshots {
   readonly hostState: HostStateReader;
-  readonly backups: BackupMaker;
   readonly snapshots: SnapshotMaker;
   readonly snapshotSchedule: SnapshotSchedule;
 }
 
 /** The party service must exist already. */
-export async function openBackups(
-  core: Core,
-  { accessLists }: Users,
-  { authorities }: Cas,
-): Promise<Backups> {
-  const { store, files, signer, roster, records, keystore, keyring, tokens } = core;
-  const { config, settings, boot, clock, random, log, emit } = core;
+export function openSnapshots(core: Core, { accessLists }: Users, { authorities }: Cas): Snapshots {
+  const { store, files, signer, roster, records, keyring, tokens } = core;
+  const { config, settings, clock, random, log } = core;
   const party = core.party();
   const rosterAnchor = (): Checkpoint | undefined => anchorOf(roster.chain, roster.self);
   const hostState = new HostStateReader({
@@ -41,27 +35,8 @@ export async function openBackups(
     accessLists,
     rosterAnchor,
     config,
-    random,
     log,
   });
-  const backups = await BackupMaker.open({
-    authorities,
-    store: store.root,
-    keyring,
-    keystore,
-    roster,
-    files,
-    hostState,
-    boot,
-    clock,
-    random,
-    log,
-    onCreated: ({ peerId, shares }) => {
-      log.info({ peerId, shares }, 'created backup');
-      emit('node.backup', { shares });
-    },
-  });
-  backups.onConfirmed(() => party.redundancy.backupChanged());
   const snapshots = new SnapshotMaker({
     authorities,
     accessLists,
@@ -102,5 +77,5 @@ export async function openBackups(
     if (head !== sealedHead) party.redundancy.hostStateChanged();
     sealedHead = head;
   });
-  return { hostState, backups, snapshots, snapshotSchedule };
+  return { hostState, snapshots, snapshotSchedule };
 }
