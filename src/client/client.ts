@@ -26,7 +26,7 @@ import { followLeaders } from './leaders.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { forEitherRelease } from './previous-release.ts';
 import { Records } from './records.ts';
-import { type QueryValues, queryText, readJson } from './responses.ts';
+import { type QueryValues, queryText, readJson, requestLine } from './responses.ts';
 import { type CallKind, isUnavailable } from './retry-policy.ts';
 import { ALWAYS_RETRIED } from './routes/declared.ts';
 import { checkRecipient } from './secrets.ts';
@@ -326,11 +326,7 @@ export class Client implements Connector {
     const given: CallOptions & HostChoice & Partial<Record<'path' | 'query' | 'body', unknown>> =
       input ?? {};
     const headers: Readonly<Record<string, string>> | undefined = Object(input).headers;
-    const [method = 'GET', pattern = ''] = route.split(' ');
-    const parts = (given.path ?? {}) as Readonly<Record<string, string>>;
-    const path = pattern.replaceAll(/\{(\w+)\}/g, (_, name) =>
-      encodeURIComponent(parts[name] ?? ''),
-    );
+    const [method, path] = requestLine(route, Object(given.path));
     const { anyHost } = this.#platform;
     const values = (given.query ?? {}) as QueryValues;
     const query = queryText({ ...values, ...explicitDefaults(route, values, Object(given.body)) });
@@ -344,7 +340,7 @@ export class Client implements Connector {
     else checkRecipient(body, this.#daemons);
     const call: Call<Routes[R]['result']> = {
       kind,
-      method: method as Call<unknown>['method'],
+      method,
       signal,
       timeoutMs,
       path: path + query,

@@ -18,7 +18,7 @@ import {
 } from '../../base/token-text.ts';
 import { retryOf } from '../../client/declarations.ts';
 import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../../client/key-selection.ts';
-import { queryText } from '../../client/responses.ts';
+import { queryText, requestLine } from '../../client/responses.ts';
 import { BINDINGS } from '../../client/routes/bindings.ts';
 import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
 import { type HttpContext, parseBody } from '../http/request.ts';
@@ -50,9 +50,7 @@ const MEMORY_BYTES = 1_048_576;
 
 /** Returns the path and the query string. */
 export const targetOf = ({ route, path, query }: AgentRequest): string =>
-  route
-    .slice(route.indexOf('/'))
-    .replaceAll(/\{(\w+)\}/g, (_, name) => encodeURIComponent(path[name] ?? '')) + queryText(query);
+  requestLine(route, path)[1] + queryText(query);
 
 const blobOf = (bytes: Uint8Array): Blob => new Blob([bytes as Uint8Array<ArrayBuffer>]);
 
