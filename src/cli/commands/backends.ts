@@ -75,9 +75,9 @@ export function addBackends(program: Command, act: Act): void {
     )
     .action(
       act<{ percent: string }>((context, options, [name = '', word = '']) =>
-        change(context, 'POST /v1/backends/:component', {
-          params: { component: name },
-          json: {
+        change(context, 'POST /v1/backends/{component}', {
+          path: { component: name },
+          body: {
             backend: word,
             percent: parseInteger('--percent', options.percent),
           },
@@ -91,7 +91,7 @@ export function addBackends(program: Command, act: Act): void {
     .argument('[component]', 'Component name (default: the most recently changed component)')
     .action(
       act((context, _o, [name]) =>
-        change(context, 'POST /v1/backends/rollback', { json: { component: name } }),
+        change(context, 'POST /v1/backends/rollback', { body: { component: name } }),
       ),
     );
   program
@@ -101,7 +101,7 @@ export function addBackends(program: Command, act: Act): void {
     .argument('<component>', 'Component name: dht, discovery, resolver or sync')
     .action(
       act((context, _o, [name = '']) =>
-        change(context, 'POST /v1/backends/:component/isolate', { params: { component: name } }),
+        change(context, 'POST /v1/backends/{component}/isolate', { path: { component: name } }),
       ),
     );
   program

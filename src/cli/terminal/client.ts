@@ -45,7 +45,15 @@ import type { WatchedVersion } from '../../ucxl/versions/queries/watch.ts';
 import type { Attempt, Failover } from './failover.ts';
 import { LocalDaemon, type LocalOptions } from './local-daemon.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
-import type { ClientCall, OnProgress, RouteArgs, RouteName, RouteResult } from './routes.ts';
+import type {
+  ClientCall,
+  ColonArgs,
+  ColonName,
+  ColonResult,
+  OnProgress,
+  RouteArgs,
+  RouteName,
+} from './routes.ts';
 
 export interface ClientOptions extends LocalOptions {
   /** A remote daemon to use instead of the socket. */
@@ -202,26 +210,24 @@ export class ControlClient implements HostClient {
   }
 
   /**
-   * Calls an operation by its route. The compiler checks the input and infers the result. A
-   * signature is verified. A login sends a key's pinned ID, and verifies or confirms the response if the route declares so.
+   * Like the library's `call`. A signature is verified. A login sends a key's pinned ID, and verifies
+   * or confirms the response if the route declares so.
    * @returns the JSON response. Record routes wrap their result in an envelope, which is removed.
    * @throws the daemon's error; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT, INTERRUPTED.
    */
-  async invoke<Name extends RouteName>(
-    name: Name,
-    ...[given]: RouteArgs<Name>
-  ): Promise<RouteResult<Name>> {
-    // The client library has other names for the same things.
-    const { params: path, json: body, ...rest } = given ?? {};
-    const route = name.replaceAll(/:(\w+)/g, '{$1}') as keyof Routes;
-    const input = { ...rest, path, body };
+  invoke<R extends RouteName>(route: R, ...input: RouteArgs<R>): Promise<Routes[R]['result']>;
+  invoke<Name extends ColonName>(name: Name, ...input: ColonArgs<Name>): Promise<ColonResult<Name>>;
+  async invoke(name: string, given?: object): Promise<unknown> {
+    const { params, json, ...rest } = Object(given);
+    const route = name.replaceAll(/:(\w+)/g, '{$1}') as RouteName;
+    const input = { path: params, body: json, ...rest };
     const isSign = route === 'POST /v1/sign';
-    const send = async (request: object, key?: PinnedKey): Promise<RouteResult<Name>> => {
-      if (isSign) return (await this.#sign(request, key)) as RouteResult<Name>;
+    const send = async (request: object, key?: PinnedKey): Promise<unknown> => {
+      if (isSign) return this.#sign(request, key);
       if (this.login === undefined || !isChecked(route))
-        return (await this.unchecked(route, request as never)) as RouteResult<Name>;
+        return this.unchecked(route, request as never);
       const { runCheck } = await import('../../client/checks/checks.ts');
-      return (await runCheck(this, route, request as never)) as RouteResult<Name>;
+      return runCheck(this, route, request as never);
     };
     return forEitherRelease(this, route, input, async (request) => {
       if (this.login === undefined || keyFieldOf(route) === undefined) return send(request);

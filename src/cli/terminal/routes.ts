@@ -1,6 +1,5 @@
 /**
- * The request and response types of each API route, derived from the daemon's operations. The
- * imports are type-only, so a command loads none of the daemon's code.
+ * The input of a command's calls. It extends that of the client library's routes.
  * @module
  */
 import type { IncomingMessage } from 'node:http';
@@ -8,14 +7,7 @@ import type { z } from 'zod';
 import type { Operations } from '../../api/routes.ts';
 import type { Upload } from '../../client/node/http-host.ts';
 import type { QueryValues } from '../../client/responses.ts';
-
-/** Method and path, such as `POST /v1/keys/:name/stop`. */
-export type RouteName = keyof Operations;
-
-export type RouteResult<Name extends RouteName> = Awaited<ReturnType<Operations[Name]['run']>>;
-
-/** The route's JSON body. */
-type RouteBody<Name extends RouteName> = Unvalidated<InputOf<Operations[Name]['body']>>;
+import type { RouteInput as LibraryInput, Routes } from '../../client/types.ts';
 
 export type { Upload };
 
@@ -34,7 +26,37 @@ export interface ClientCall {
   readonly onHeaders?: (headers: IncomingMessage['headers']) => void;
 }
 
-export type RouteInput<Name extends RouteName> = PathParams<ParamNames<Name>> & {
+/** Method and path, such as `POST /v1/keys/{name}/stop`. */
+export type RouteName = keyof Routes;
+
+export type RouteInput<R extends RouteName> = Omit<
+  LibraryInput<R>,
+  'body' | 'signal' | 'timeoutMs'
+> &
+  Omit<ClientCall, 'query' | 'json' | 'onHeaders'> & {
+    readonly body?: Routes[R] extends { body?: infer Body } ? Unvalidated<Body> : never;
+    readonly json?: never;
+    readonly params?: never;
+  };
+
+/** The input is optional unless the path has parameters. */
+export type RouteArgs<R extends RouteName> = R extends `${string}{${string}`
+  ? [input: RouteInput<R>]
+  : [input?: RouteInput<R>];
+
+/** Commands pass on what the user typed or omitted, and the daemon validates it. */
+type Unvalidated<T> = T extends string
+  ? string
+  : {
+      readonly [K in keyof T]: Unvalidated<T[K]> | (object extends Pick<T, K> ? undefined : never);
+    };
+
+// The daemon's spelling, for the commands that still use it.
+
+export type ColonName = keyof Operations;
+export type ColonResult<Name extends ColonName> = Awaited<ReturnType<Operations[Name]['run']>>;
+
+export type ColonInput<Name extends ColonName> = PathParams<ParamNames<Name>> & {
   readonly query?: {
     readonly [K in keyof InputOf<Operations[Name]['query']>]?:
       | string
@@ -42,7 +64,7 @@ export type RouteInput<Name extends RouteName> = PathParams<ParamNames<Name>> & 
       | boolean
       | undefined;
   };
-  readonly json?: RouteBody<Name>;
+  readonly json?: Unvalidated<InputOf<Operations[Name]['body']>>;
   /** A binary body, in place of `json`. */
   readonly octets?: Uint8Array | Upload;
   readonly headers?: Readonly<Record<string, string>> | undefined;
@@ -51,14 +73,11 @@ export type RouteInput<Name extends RouteName> = PathParams<ParamNames<Name>> & 
 };
 
 /** The input is optional unless the path has parameters. */
-export type RouteArgs<Name extends RouteName> = [ParamNames<Name>] extends [never]
-  ? [input?: RouteInput<Name>]
-  : [input: RouteInput<Name>];
+export type ColonArgs<Name extends ColonName> = [ParamNames<Name>] extends [never]
+  ? [input?: ColonInput<Name>]
+  : [input: ColonInput<Name>];
 
 type InputOf<Schema> = Schema extends z.ZodType ? z.input<Schema> : never;
-
-/** Widens enums to `string`: commands pass on what the user typed, and the daemon validates it. */
-type Unvalidated<T> = T extends string ? string : { readonly [K in keyof T]: Unvalidated<T[K]> };
 
 type ParamNames<Path extends string> = Path extends `${string}:${infer Rest}`
   ? Rest extends `${infer Param}/${infer Tail}`
