@@ -554,10 +554,9 @@ export const version = z.strictObject({
 export type VersionResponse = ViewOf<typeof version>;
 
 const linkedVersion = version.extend({
-  id: hex.optional().meta({ description: 'Version ID, which is the same on every host' }),
+  id: hex.meta({ description: 'Version ID, which is the same on every host' }),
   parents: z
     .array(hex)
-    .optional()
     .meta({ description: 'IDs of the versions that this version replaced' }),
 });
 

@@ -97,7 +97,7 @@ async function parentOf(
 ): Promise<Version | undefined> {
   if (child.version === 1) return undefined;
   const { entry } = await findVersion(client, address, '--to', `${child.version - 1}`);
-  const [parent] = child.parents ?? [];
+  const [parent] = child.parents;
   if (parent === undefined) return entry;
   // If the parent was a retried write, the history may list it under another number.
   const found = [entry, ...entry.siblings].find(({ id }) => id === parent);
