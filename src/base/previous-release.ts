@@ -7,6 +7,7 @@
  * on them (scripts/release/README.md).
  * @module
  */
+import { BzzzError, toBzzzError } from './errors.ts';
 
 /** Whether a peer is older than the previous release. Raise this limit instead of deleting it. */
 export const isUnsupportedVersion = (version: string): boolean =>
@@ -39,3 +40,84 @@ export const RECEIPT_WITHOUT_BACKUP = { backup: null } as const;
 export const BACKUP_STATES = ['current', 'none'] as const;
 export const backupsOfKey = (isInSnapshot: boolean) =>
   ({ state: isInSnapshot ? 'current' : 'none', needed: [] }) as const;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** A client of 0.7 sends this with a new CA, and assumes another encoding if a CA's view lacks it. */
+export const CONSTRAINT_ENCODING = { constraintEncoding: 'standard' } as const;
+
+/**
+ * A daemon of 0.7 neither guards a new key nor constrains a new CA unless it is told to. A request
+ * can fail over to any host, so it names these defaults.
+ */
+export async function withKeyDefaults<T>(
+  route: string,
+  { guard, ...given }: Fields,
+  hasUsers: () => Promise<boolean>,
+  send: (body: Fields) => Promise<T>,
+): Promise<T> {
+  const { names, allow, nameConstraints = true, constraintEncoding = 'standard' } = given;
+  const isX509 = route === 'POST /v1/ca' && (names !== undefined || /^\s*x509/.test(String(allow)));
+  const body = { ...given, ...(isX509 && { nameConstraints, constraintEncoding }) };
+  if (guard === undefined)
+    return send((await hasUsers()) ? { ...body, guard: { approvals: 0 } } : body);
+  return send({ ...body, guard }).catch((thrown: unknown) => {
+    // 0.7 rejects null before it does anything, and takes an absent field for no guard.
+    const { code, details } = toBzzzError(thrown);
+    if (guard !== null || code !== 'BAD_REQUEST' || details.field !== 'guard') throw thrown;
+    return send(body);
+  });
+}
+
+const FILE_READ = /^GET \/v1\/records\/(?:get|resolve|content|history|navigate|discover|query)$/;
+const FILE_WRITE = /^(?:POST \/v1\/records\/(?:put|post)|DELETE \/v1\/records)$/;
+
+/** Built-in records and content hashes verify themselves, and a daemon rejects `consistent` for them. */
+const isFileAddress = (address: unknown): boolean =>
+  /^ucxl:\/\/(?:shared|any|self|n-\w+):(?!node@[\w-]+:registry\b)/i.test(String(address));
+
+/**
+ * Returns the query parameters that spell out the consistency of a file request. A daemon of 0.7 has
+ * weaker defaults, and knows `consistent` but not `stale`.
+ * @param consistent whether a read needs a quorum.
+ */
+export function explicitConsistency(
+  route: string,
+  query: Fields = {},
+  body: Fields = {},
+  consistent = true,
+): Readonly<Record<string, string>> {
+  if (FILE_WRITE.test(route))
+    return (query.ack ?? body.ack ?? query.optimistic) === undefined ? { ack: 'quorum' } : {};
+  const isDefault = FILE_READ.test(route) && (query.consistent ?? query.stale) === undefined;
+  return isDefault && isFileAddress(query.address ?? 'ucxl://any:')
+    ? { consistent: String(consistent) }
+    : {};
+}
+
+/** Like {@link explicitConsistency}, for a choice of the user. The daemon refuses one that has no effect. */
+export const chosenConsistency = (route: string, consistent: boolean): { consistent?: string } =>
+  FILE_READ.test(route) ? { consistent: String(consistent) } : {};
+
+/** A daemon of 0.7 lists only its own copy of the files, and rejects `consistent` for a listing. */
+export const rejectsConsistent = ({ details }: BzzzError): boolean =>
+  details.wants === 'no field named consistent';
+
+/** The command's error after {@link rejectsConsistent}. */
+export const noConsistentListing = (): BzzzError =>
+  new BzzzError('BAD_REQUEST', 'cannot list files consistently', {
+    why: 'the host runs release 0.7, which lists only its own copy',
+    hint: 'upgrade the hosts, or accept that copy with --stale (--ack local for a write)',
+  });
+
+/** A daemon of 0.7 accepts only a version's number as the condition of a deletion. */
+export const rejectsReplaces = ({ details }: BzzzError): boolean =>
+  details.wants === 'no field named replaces';
+
+/** A daemon of 0.7 reports a full store as BUSY, which would count as an outage. */
+export function asPermanent(error: BzzzError): BzzzError {
+  const { code, message, why = '', hint } = error;
+  const isFull =
+    code === 'BUSY' && /store on this host is full|has reached its .*quota/.test(message);
+  return isFull ? new BzzzError('TOO_LARGE', message, { why, hint }) : error;
+}

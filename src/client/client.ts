@@ -7,10 +7,10 @@
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import { explicitConsistency } from '../base/previous-release.ts';
 import { bodyOf, bytesOf } from './arguments.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
-import { explicitDefaults } from './consistent-reads.ts';
 import {
   type Call,
   Dispatcher,
@@ -24,12 +24,12 @@ import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests
 import { KEY_NAME_HEADER } from './key-selection.ts';
 import { followLeaders } from './leaders.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
-import { forEitherRelease } from './previous-release.ts';
 import { Records } from './records.ts';
 import { type QueryValues, queryText, readJson, requestLine } from './responses.ts';
 import { type CallKind, isUnavailable } from './retry-policy.ts';
 import { ALWAYS_RETRIED } from './routes/declared.ts';
 import { checkRecipient } from './secrets.ts';
+import { sendKeyRequest } from './send-key-request.ts';
 import { Signatures } from './signatures.ts';
 import { EventStream } from './streams.ts';
 import type {
@@ -312,7 +312,7 @@ export class Client implements Connector {
 
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
     const cluster = { unchecked: this.send.bind(this) };
-    return forEitherRelease(cluster, route, input ?? {}, (request) =>
+    return sendKeyRequest(cluster, route, input ?? {}, (request) =>
       this.send(route, request as RouteInput<R>),
     );
   }
@@ -329,7 +329,10 @@ export class Client implements Connector {
     const [method, path] = requestLine(route, Object(given.path));
     const { anyHost } = this.#platform;
     const values = (given.query ?? {}) as QueryValues;
-    const query = queryText({ ...values, ...explicitDefaults(route, values, Object(given.body)) });
+    const query = queryText({
+      ...values,
+      ...explicitConsistency(route, values, Object(given.body)),
+    });
     const kind = anyHost?.kindOf(method, path + query, given.body) ?? kindOf(route);
     const {
       timeoutMs = kind === 'read' ? this.#options.timeoutMs : MUTATION_TIMEOUT_MS,

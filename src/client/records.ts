@@ -14,13 +14,13 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { Listeners } from '../base/listeners.ts';
 import { pinnedAddress } from '../base/pinned-address.ts';
 import type { Clock } from '../base/ports.ts';
+import { asPermanent, explicitConsistency, rejectsReplaces } from '../base/previous-release.ts';
 import { PROGRESS_TYPE } from '../base/progress-lines.ts';
 import { QUEUED_BY_HEADER } from '../base/token-text.ts';
 import { requireExactAddress } from '../base/write-address.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf } from './agents.ts';
 import { badArgument } from './arguments.ts';
-import { isFileAddress } from './consistent-reads.ts';
 import type { AnyHostPolicy, Call, Dispatcher, RunCall } from './dispatcher.ts';
 import { download } from './download.ts';
 import { fromHex } from './hex.ts';
@@ -30,7 +30,6 @@ import { INLINE_BYTES } from './lanes.ts';
 import { baseOfQueuedWrite } from './legacy.ts';
 import { Outbox } from './outbox.ts';
 import { type Base, isForeign, OUTBOX_LIMITS, type QueuedWrite } from './outbox-policy.ts';
-import { asPermanent } from './previous-release.ts';
 import {
   checkStatus,
   MAX_BYTES,
@@ -634,8 +633,7 @@ export class Records {
         : {};
     const based = { ...write, ...base };
     const { version, pin } = await send(based).catch((thrown: unknown) => {
-      // 0.7 accepts only the number as the condition of a deletion.
-      if (toBzzzError(thrown).details.wants !== 'no field named replaces') throw thrown;
+      if (!rejectsReplaces(toBzzzError(thrown))) throw thrown;
       return send({ ...based, ifPin: undefined });
     });
     this.#noteResult(write);
@@ -663,10 +661,11 @@ export class Records {
 const wantsStale = ({ stale, consistent }: ReadOptions): boolean | undefined =>
   stale ?? (consistent === undefined ? undefined : !consistent);
 
-/** 0.7 knows only `consistent`, and its default is false. */
 const readPath = (route: string, address: string, stale: boolean | undefined): string => {
-  const consistent = isFileAddress(address) ? String(!stale) : undefined;
-  return `/v1/records/${route}${queryText({ address, consistent })}`;
+  const path = `/v1/records/${route}`;
+  return (
+    path + queryText({ address, ...explicitConsistency(`GET ${path}`, { address }, {}, !stale) })
+  );
 };
 
 const contentPath = (

@@ -26,8 +26,8 @@
 
 import { BzzzError, type ErrorCode } from '../base/errors.ts';
 import { LOGIN_COMMAND } from '../base/hints.ts';
+import { rejectsConsistent } from '../base/previous-release.ts';
 import { usesSelf } from './addresses.ts';
-import { rejectsConsistent } from './consistent-reads.ts';
 import { retryOf, routeOf } from './declarations.ts';
 import { checkRecipient, checkRemoteBody } from './secrets.ts';
 

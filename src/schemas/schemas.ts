@@ -555,9 +555,7 @@ export type VersionResponse = ViewOf<typeof version>;
 
 const linkedVersion = version.extend({
   id: hex.meta({ description: 'Version ID, which is the same on every host' }),
-  parents: z
-    .array(hex)
-    .meta({ description: 'IDs of the versions that this version replaced' }),
+  parents: z.array(hex).meta({ description: 'IDs of the versions that this version replaced' }),
 });
 
 /** A version, with the concurrent versions (siblings) that have the same number. */

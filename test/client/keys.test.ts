@@ -8,7 +8,7 @@ import type { HostClient } from '../../src/client/host-client.ts';
 import { pageOf } from '../../src/client/key-pages.ts';
 import { type ConnectOptions, connect, type Key } from '../../src/client/node/connect.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
-import { forEitherRelease } from '../../src/client/previous-release.ts';
+import { sendKeyRequest } from '../../src/client/send-key-request.ts';
 import { keyHintOf } from '../../src/threshold/decrypt/tdh2.ts';
 import { KEY } from '../api/fake-node.ts';
 import { type FakeHost, fakeCluster, loginText } from './login-hosts.ts';
@@ -147,7 +147,7 @@ describe('a new key on hosts that run 0.7', () => {
   ])('of a token follows the access list %s', async (list, guard) => {
     const unchecked = async () => ({ user: null, list });
     const cluster = { unchecked } as unknown as HostClient;
-    const sent = await forEitherRelease(
+    const sent = await sendKeyRequest(
       cluster,
       'POST /v1/keys/import',
       { body: {} },

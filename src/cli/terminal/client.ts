@@ -16,9 +16,14 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
+import {
+  chosenConsistency,
+  explicitConsistency,
+  noConsistentListing,
+  rejectsConsistent,
+} from '../../base/previous-release.ts';
 import { progressDeadline } from '../../base/progress-deadline.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
-import { explicitDefaults, isFileRead, rejectsConsistent } from '../../client/consistent-reads.ts';
 import { isChecked, keyFieldOf, retryOf, routeOf } from '../../client/declarations.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { HostRequest } from '../../client/host.ts';
@@ -29,7 +34,6 @@ import type { PinnedKey } from '../../client/known-names.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { HttpHost, type HttpResponse, isBrokenConnection } from '../../client/node/http-host.ts';
 import type { HeaderObserver } from '../../client/node/token-warnings.ts';
-import { forEitherRelease } from '../../client/previous-release.ts';
 import {
   checkStatus,
   parseBody,
@@ -38,6 +42,7 @@ import {
   readText,
   requestLine,
 } from '../../client/responses.ts';
+import { sendKeyRequest } from '../../client/send-key-request.ts';
 import { interrupted, withoutInterruption } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
 import type { RouteInput, Routes } from '../../client/types.ts';
@@ -111,12 +116,6 @@ const RESEND_MS = 1_000;
 const WITNESS_MS = 5_000;
 /** The least time that a daemon gets to start its response to a request for a stream. */
 const STREAM_OPEN_MS = 30_000;
-
-const noConsistentListing = (): BzzzError =>
-  new BzzzError('BAD_REQUEST', 'cannot list files consistently', {
-    why: 'the host runs release 0.7, which lists only its own copy',
-    hint: 'upgrade the hosts, or accept that copy with --stale (--ack local for a write)',
-  });
 
 const hostOf = (options: ClientOptions): Attempt['host'] =>
   options.endpoint === undefined
@@ -201,12 +200,12 @@ export class ControlClient implements HostClient {
     return this.#with({ consistent });
   }
 
-  /** A login names the defaults, because it could otherwise fail over to a host of 0.7. */
+  /** A login names the defaults, because it can fail over to any host. */
   #queryOf(route: string, { query, json }: ClientCall): NonNullable<ClientCall['query']> {
     const { consistent } = this.#options;
-    if (consistent !== undefined && isFileRead(route))
-      return { consistent: `${consistent}`, ...query };
-    return { ...query, ...(this.login && explicitDefaults(route, query, Object(json))) };
+    const chosen =
+      consistent === undefined ? query : { ...chosenConsistency(route, consistent), ...query };
+    return { ...chosen, ...(this.login && explicitConsistency(route, chosen, Object(json))) };
   }
 
   /**
@@ -229,7 +228,7 @@ export class ControlClient implements HostClient {
       const { runCheck } = await import('../../client/checks/checks.ts');
       return runCheck(this, route, request as never);
     };
-    return forEitherRelease(this, route, input, async (request) => {
+    return sendKeyRequest(this, route, input, async (request) => {
       if (this.login === undefined || keyFieldOf(route) === undefined) return send(request);
       const { withPinnedKey } = await import('../../client/checks/pinned-request.ts');
       const timeoutMs = Math.min(WITNESS_MS, this.#limitMs({}));
@@ -277,7 +276,6 @@ export class ControlClient implements HostClient {
     const text = await this.text(method, path, call).catch((thrown: unknown) => {
       if (!(thrown instanceof BzzzError && rejectsConsistent(thrown))) throw thrown;
       if (this.#options.consistent !== false) throw noConsistentListing();
-      // All listings of 0.7 are stale.
       return this.text(method, path, { ...call, query: { ...call.query, consistent: undefined } });
     });
     return parseBody(text) as T;

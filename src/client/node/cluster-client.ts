@@ -15,7 +15,7 @@ import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
 import { encryptInput } from '../key-requests.ts';
 import type { PinnedKey } from '../known-names.ts';
-import { forEitherRelease } from '../previous-release.ts';
+import { sendKeyRequest } from '../send-key-request.ts';
 import { interrupted, onAbort, withoutInterruption } from '../signals.ts';
 import { messageOf, requireCheckable, signRequestOf } from '../signed-response.ts';
 import type {
@@ -133,7 +133,7 @@ export class ClusterClient extends Client {
       );
     };
     const mayFallBack = !requireQuorum && !isChecked(declared);
-    return forEitherRelease(client, declared, values, (request) =>
+    return sendKeyRequest(client, declared, values, (request) =>
       withPinnedKey(client, declared, request, send, { mayFallBack }),
     ) as Promise<Routes[R]['result']>;
   }

@@ -67,8 +67,8 @@ export interface RecordsRoutes {
       deleted: boolean;
       dropped?: true;
       purged?: true;
-      id?: string;
-      parents?: string[];
+      id: string;
+      parents: string[];
       siblings: {
         version: number;
         pin: string | null;
@@ -80,8 +80,8 @@ export interface RecordsRoutes {
         deleted: boolean;
         dropped?: true;
         purged?: true;
-        id?: string;
-        parents?: string[];
+        id: string;
+        parents: string[];
       }[];
     }[];
   };

@@ -8,7 +8,7 @@ import { validate } from '../../base/api-input.ts';
 import { encrypt } from '../../client/checks/encrypt.ts';
 import { type CheckedRoute, isChecked } from '../../client/declarations.ts';
 import { KEY_NAME_HEADER } from '../../client/key-selection.ts';
-import { forEitherRelease } from '../../client/previous-release.ts';
+import { sendKeyRequest } from '../../client/send-key-request.ts';
 import type { CreateKeyOptions } from '../../client/types.ts';
 import { createKeyRequest, ownedKeyRequest } from '../../mpc/api/requests.ts';
 import { createCaRequest, revokeRequest } from '../../schemas/ca-requests.ts';
@@ -60,7 +60,7 @@ async function callChecked(
 async function decrypt(upstream: Upstream, request: AgentRequest): Promise<unknown> {
   const { route, headers, signal } = request;
   const body = withHeaderKey(route, request.body, headers[KEY_NAME_HEADER]);
-  return forEitherRelease(upstream.client.hostClient(signal), route, { ...request, body }, (one) =>
+  return sendKeyRequest(upstream.client.hostClient(signal), route, { ...request, body }, (one) =>
     withKeyId(upstream, one, (pinned) => relayJson(upstream, pinned)),
   );
 }

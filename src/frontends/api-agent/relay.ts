@@ -7,9 +7,9 @@
 import { randomUUID } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { explicitConsistency } from '../../base/previous-release.ts';
 import { slowestMs } from '../../base/progress-deadline.ts';
 import { withPinnedKey } from '../../client/checks/pinned-request.ts';
-import { explicitDefaults } from '../../client/consistent-reads.ts';
 import { retryOf } from '../../client/declarations.ts';
 import type { HostChoice } from '../../client/dispatcher.ts';
 import type { HostRequest, HostResponse } from '../../client/host.ts';
@@ -92,7 +92,7 @@ export async function relay(
 ): Promise<Reply> {
   const { route, query, body, binary, signal } = request;
   const method = route.split(' ')[0] as HostRequest['method'];
-  const defaults = explicitDefaults(route, query, body);
+  const defaults = explicitConsistency(route, query, body);
   const path = targetOf({ ...request, query: { ...query, ...defaults } });
   checkRemoteBody(route, body);
   upstream.client.anyHost?.check(method, path, body);
