@@ -15,10 +15,7 @@ import type { AccessList, HostAddress } from './types.ts';
 const PREFIX = 'bzzz-link1.';
 const LINK_BYTES = 65_536;
 const CHECKSUM_BYTES = 4;
-/**
- * Follows the name of a hardened cluster. Clients of 0.4 accept no further field, and only display
- * the name. No cluster's own name has a space.
- */
+/** Follows the name of a hardened cluster. No cluster's own name has a space. */
 const HARDENED = ' (hardened)';
 
 /** An identity provider at which people sign in with a browser. */

@@ -6,7 +6,7 @@ import { globOfPattern, hasLiteralStar } from '../ucxl/file-paths.ts';
 
 /**
  * Replaces the address in a scope with its plain path, if `--may` would read that as the same
- * scope. The JSON field `may` keeps the address, as released clients expect.
+ * scope. The JSON field `may` keeps the address.
  */
 export function scopeLabel(text: string): string {
   const [, scope, pattern = ''] = /^(read|write|unseal):(.*)$/s.exec(text) ?? [];

@@ -52,8 +52,8 @@ export const token = z.strictObject({
     .literal(true)
     .optional()
     .meta({ description: 'Present if the token was restored and is refused until `bzzz resume`' }),
-  status: z.enum(TOKEN_STATUSES).optional().meta({
-    description: '`rotated` is an old secret during its overlap. Release 0.3 omits this field.',
+  status: z.enum(TOKEN_STATUSES).meta({
+    description: '`rotated` is an old secret during its overlap',
   }),
   replacedBy: z
     .string()

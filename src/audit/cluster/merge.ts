@@ -66,7 +66,7 @@ export interface ClusterOperation {
 export const MERGED_OUTCOMES = ['ok', 'refused', 'failed', 'unknown'] as const;
 
 const AGE_FILE = 'age file';
-/** Entries without an operation ID, from earlier releases, are paired within this time. */
+/** Entries without an operation ID, such as those of ACME, are paired within this time. */
 const PAIRING_MS = 60_000;
 
 const isDecryption = (action: string): boolean => action.startsWith('key.decrypt');

@@ -28,7 +28,7 @@ export interface Order {
   readonly createdAt: number;
   /**
    * The start of the inventory id of the certificate that the order replaces (RFC 9773, section 5),
-   * or else random. It is part of the salt, because the previous release accepts no further field.
+   * or else random. It is encoded as a part of the salt.
    */
   readonly replacedPrefix: string;
 }

@@ -2,8 +2,8 @@
  * The public keys of revoked, unexpired certificates. They count as stolen, unless the revocation
  * was marked as routine.
  *
- * The mark is not in the signed list, because clients of 0.4 reject a list with reason codes. A holder
- * stores it when it agrees to sign the revocation, and never takes it from a peer. It holds only for
+ * The mark is not in the signed list, which has no reason codes. A holder stores it
+ * when it agrees to sign the revocation, and never takes it from a peer. It holds only for
  * that list's date, so a faulty host cannot set it in advance. Without it, the key stays refused.
  * @module
  */

@@ -196,23 +196,11 @@ const tokenText = (
       : [['old secret expires', token.overlapEndsAt] as const]),
   ]);
 
-/** A daemon of release 0.3 rejects the query, and lists only unexpired tokens. */
-const listAll = (client: ControlClient): Promise<readonly TokenView[]> =>
-  client.invoke('GET /v1/tokens', { query: { all: 1 } }).catch((thrown: unknown) => {
-    if (toBzzzError(thrown).code !== 'BAD_REQUEST') throw thrown;
-    return client.invoke('GET /v1/tokens');
-  });
-
-const statusOf = ({ status, suspended }: TokenView): string =>
-  status ?? (suspended ? 'suspended' : 'active');
-
 const toMinutes = (time: string): string => time.replace(/:\d\d\.\d+Z$/, 'Z');
 
-async function list(context: Context, withAll: boolean): Promise<void> {
+async function list(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  // Scripts written for earlier releases assume that every listed token is current.
-  const isForScript = (context.json || context.quiet) && !withAll;
-  const tokens = await (isForScript ? client.invoke('GET /v1/tokens') : listAll(client));
+  const tokens = await client.invoke('GET /v1/tokens', { query: { all: 1 } });
   const time = (text: string): string => (context.full ? text : toMinutes(text));
   context.result(
     tokens,
@@ -224,19 +212,19 @@ async function list(context: Context, withAll: boolean): Promise<void> {
           one.id,
           time(one.expiresAt),
           time(one.usedAt ?? 'never'),
-          statusOf(one),
+          one.status,
           one.may.map(scopeLabel).join(', '),
         ]),
         context.tableWidth,
       ),
-    (all) => all.map(({ name }) => name),
+    (all) => [...new Set(all.map(({ name }) => name))],
   );
   const expiring = tokens.filter(({ status }) => status === 'expiring');
   if (expiring.length > 0 && !context.quiet) {
     const count = counted(expiring.length, 'token expires', 'tokens expire');
     context.warn([`${count} soon; run \`bzzz token rotate NAME\``]);
   }
-  if (tokens.some((token) => statusOf(token) === 'suspended'))
+  if (tokens.some(({ status }) => status === 'suspended'))
     context.inform('next: run `bzzz resume` to review and reactivate the suspended tokens');
 }
 
@@ -322,17 +310,15 @@ export function addTokens(program: Command, act: Act): void {
     .addHelpText(
       'after',
       "\nUnless BZZZ_HTTP_CERT is set, this is the certificate of the host's own CA, which\n" +
-        'never expires. The daemon reissues its server certificate automatically. A copy of the\n' +
-        'CA certificate from 0.5 or earlier expires in 2049.',
+        'never expires. The daemon reissues its server certificate automatically.',
     )
     .action(act<{ out?: string }>((context, { out }) => certificate(context, out)));
   tokens
     .command('ls')
     .alias('list')
     .description('List the API tokens of this host, without their secrets')
-    .examples('bzzz token ls', 'bzzz token ls --all --json')
-    .option('--all', 'Include expired tokens and old secrets with --json or --quiet too')
-    .action(act<{ all?: boolean }>((context, { all }) => list(context, all === true)));
+    .examples('bzzz token ls', 'bzzz token ls --json')
+    .action(act(list));
   tokens
     .command('revoke')
     .description('Revoke an API token with all its secrets, and abort the requests that use it')
