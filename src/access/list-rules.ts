@@ -9,8 +9,8 @@ import { quoted } from '../base/escape.ts';
 import { requiredClaims } from './claims.ts';
 import {
   keyNamesOf,
-  PERMISSION_SYNTAX,
-  parseUserPermission,
+  parsePermission,
+  permissionSyntax,
   permissionsOf,
   prefixesIn,
 } from './permissions.ts';
@@ -110,12 +110,15 @@ function checkPrefixes(list: AccessList): void {
 
 function checkPermissions(user: User, keyIds: ReadonlyMap<string, string>): void {
   const { name, may, allow } = user;
-  const unknown = may.find((text) => parseUserPermission(text) === undefined);
+  const unknown = may.find((text) => parsePermission(text, 'user') === undefined);
   if (unknown !== undefined) {
     const message = `invalid permission ${quoted(unknown)} for user ${name}`;
     const prefixHint =
       'specify the start of the key names without a wildcard, as in keys:customer-';
-    throw invalid(message, /^keys\b/.test(unknown) ? prefixHint : `use ${PERMISSION_SYNTAX}`);
+    throw invalid(
+      message,
+      /^keys\b/.test(unknown) ? prefixHint : `use ${permissionSyntax('user')}`,
+    );
   }
   const missing = keyNamesOf(user).find((key) => !keyIds.has(key));
   if (missing !== undefined) {
@@ -123,7 +126,9 @@ function checkPermissions(user: User, keyIds: ReadonlyMap<string, string>): void
     throw invalid(message, 'run `bzzz key ls` to list the keys');
   }
   const unlimited = new Set(
-    permissionsOf(user).flatMap((one) => (one.scope === 'sign' ? keyIds.get(one.key) : [])),
+    permissionsOf(user).flatMap((one) =>
+      one.scope === 'sign' && 'key' in one ? keyIds.get(one.key) : [],
+    ),
   );
   const [both] = allow.find(([key]) => unlimited.has(keyIds.get(key))) ?? [];
   if (both !== undefined) {

@@ -1,8 +1,8 @@
 /**
  * Associates audit rows with signing keys. A request may refer to a key by name, by id, by a prefix
  * of the id, or only through a session (a run of a threshold protocol). New rows get both the key's
- * name and its id when they are written. Rows from earlier releases may lack these and cannot be
- * changed, so their key is looked up when they are read.
+ * name and its id when they are written. A row that lacks them cannot be changed, so its key is
+ * looked up when it is read.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 /**
  * Explains the names in audit entries that do not explain themselves, for `bzzz audit` and the web
- * UI. The names were released, so entries and filters keep them. Pure.
+ * UI. Entries and filters keep the names. Pure.
  * @module
  */
 import { loginCaller, loginNameOf } from '../access/types.ts';

@@ -216,7 +216,7 @@ export class Logins {
       // Administrators must read the lists of a forked host in order to merge them.
       const user = lists.mode === 'forked' ? this.#lastKnownUser(identity) : undefined;
       if (user?.admin !== true) throw thrown;
-      const login = { user, keys: [], paths: [], forked: toBzzzError(thrown) };
+      const login = { user, may: [], forked: toBzzzError(thrown) };
       return { token: loginCaller(user.name), may: [], login };
     }
     return this.#rightsOf(list, userOf(list, identity, clock.wallMs()));

@@ -1,37 +1,22 @@
 /**
- * Parses the scopes of a token as an operator types them: `read`, `sign:release`,
- * `write:handbook/`, `write:ucxl://shared:notes@lab:any/**`.
+ * Resolves the key names and paths in permissions, for users and for host tokens.
  * @module
  */
 
+import { parsePermission, permissionSyntax, type TypedPermission } from '../access/permissions.ts';
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { Address } from '../ucxl/address.ts';
+import { type Address, series } from '../ucxl/address.ts';
 import { hasLiteralStar, isPlainPath, patternOfGlob } from '../ucxl/file-paths.ts';
 import { parseSearchPattern } from '../ucxl/versions/queries/search.ts';
 import type { Permission } from './scope.ts';
 
 export interface PermissionDeps {
-  /**
-   * Resolves a key name.
-   * @throws NOT_FOUND if this host does not know the key.
-   */
-  readonly resolveKey: (name: string) => KeyId;
-  /**
-   * Returns the canonical form of an address or address pattern.
-   * @throws INVALID_ADDRESS.
-   */
-  readonly canonicalPattern: (text: string) => string;
+  /** Returns undefined, or throws, for a key that is not known. */
+  readonly resolveKey: (name: string) => KeyId | undefined;
+  /** Replaces the agent `self` with this host's own name. */
+  readonly expand: (pattern: Address) => Address;
 }
-
-const EXPECTED =
-  'read, sign, sign:KEY, decrypt:KEY, decrypt:*, write, write:PATH, approve, replace or operate';
-
-/** @throws BAD_USAGE for an unknown scope, and the errors of `deps`. */
-export const parsePermissions = (
-  texts: readonly string[],
-  deps: PermissionDeps,
-): readonly Permission[] => texts.map((text) => parsePermission(text.trim(), deps));
 
 /** A plain path is stored as an address pattern. */
 function addressPattern(text: string, scope: string): string {
@@ -44,39 +29,51 @@ function addressPattern(text: string, scope: string): string {
 }
 
 /**
- * Parses the path of a user's `read`, `write` or `unseal` permission.
+ * Parses the path of a `read`, `write` or `unseal` permission.
  * @throws BAD_USAGE, INVALID_ADDRESS.
  */
-export const permissionPattern = (path: string, scope = 'write'): Address =>
+export const permissionPattern = (path: string, scope: string): Address =>
   parseSearchPattern(addressPattern(path, scope));
 
-function parsePermission(
-  text: string,
-  { resolveKey, canonicalPattern }: PermissionDeps,
-): Permission {
-  const [, scope = '', of] = /^([a-z]+)(?::(.+))?$/s.exec(text) ?? [];
-  if (scope === 'sign') {
-    return of === undefined
-      ? { scope, key: null, name: '' }
-      : { scope, key: resolveKey(of), name: of };
+/**
+ * Returns undefined for an unknown key, and for `keys:PREFIX`, whose keys may not exist yet.
+ * @throws BAD_USAGE or INVALID_ADDRESS for a path, and the errors of `deps`.
+ */
+export function resolvePermission(
+  typed: TypedPermission,
+  { resolveKey, expand }: PermissionDeps,
+): Permission | undefined {
+  if ('key' in typed) {
+    const key = resolveKey(typed.key);
+    return key && { ...typed, key, name: typed.key };
   }
-  if (scope === 'decrypt' && of !== undefined) {
-    return { scope, key: of === '*' ? null : resolveKey(of), name: of };
+  if ('path' in typed) {
+    const { scope, path } = typed;
+    return { scope, address: series(expand(permissionPattern(path, scope))) };
   }
-  if (scope === 'write') {
-    return {
-      scope,
-      address: of === undefined ? null : canonicalPattern(addressPattern(of, scope)),
-    };
-  }
-  const isPlain =
-    scope === 'read' || scope === 'approve' || scope === 'replace' || scope === 'operate';
-  if (isPlain && of === undefined) return { scope };
-  throw new BzzzError('BAD_USAGE', `invalid scope "${text}"`, {
-    why:
-      scope === 'owner'
-        ? 'owner operations can only be run locally on the host'
-        : `the scope must be ${EXPECTED}`,
-    hint: 'specify valid scopes, for example --may read,sign:release',
-  });
+  const { scope } = typed;
+  if (scope === 'sign' || scope === 'decrypt') return { scope, key: null, name: '' };
+  if (scope === 'write') return { scope, address: null };
+  return scope === 'keys' || scope === 'revoke' || scope === 'unseal' ? undefined : { scope };
 }
+
+function whyInvalid(text: string): string {
+  if (text === 'owner') return 'owner operations can only be run locally on the host';
+  if (parsePermission(text, 'user')) return 'only a user can have this permission';
+  return `the scope must be ${permissionSyntax('token')}`;
+}
+
+/** Parses the scopes of a new host token. @throws BAD_USAGE, and as {@link resolvePermission}. */
+export const parsePermissions = (
+  texts: readonly string[],
+  deps: PermissionDeps,
+): readonly Permission[] =>
+  texts.map((text) => {
+    const typed = parsePermission(text.trim(), 'token');
+    const permission = typed && resolvePermission(typed, deps);
+    if (permission !== undefined) return permission;
+    throw new BzzzError('BAD_USAGE', `invalid scope "${text.trim()}"`, {
+      why: whyInvalid(text.trim()),
+      hint: 'specify valid scopes, for example --may read,sign:release',
+    });
+  });

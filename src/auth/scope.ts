@@ -4,19 +4,8 @@
  * depends on the socket that it connected to. A network caller's grant comes from its bearer token.
  * Pure.
  *
- * | scope | allows |
- * | --- | --- |
- * | `open` | liveness and readiness probes, and requests that carry their own signature |
- * | `authenticated` | what every token and user may do |
- * | `read` | reading everything except settings and the audit log |
- * | `sign` | signing with one key, or with all keys |
- * | `revoke` | revoking a managed CA's certificates; a host token has it through `sign`, but a user does not |
- * | `decrypt` | encrypting to and decrypting with one key, or with all keys; no other scope includes it |
- * | `write` | writing records at some or all addresses |
- * | `approve` | approving and denying signatures and decryptions |
- * | `replace` | approving and denying host replacements; the daemon's group does not have it |
- * | `operate` | every reversible change; includes `read` |
- * | `owner` | revealing a share, transferring a key, irreversible changes; no token has it |
+ * docs/reference/access-list.md has the table of permissions. No permission gives the scope `owner`.
+ * `open` needs no token, and `authenticated` any token. The daemon's group lacks `replace`.
  *
  * A user's grant comes from the access list (user-rights.ts). It never has `approve`, `replace` or
  * `owner`, because a user is valid on all hosts and could consent for each of them.
@@ -25,11 +14,19 @@
 
 import { grantCommand, SOME_KEY, SOME_PATH } from '../access/advice.ts';
 import { maySignLists } from '../access/list-rules.ts';
-import { type KeyScope, matchingPrefix, ownsPrefix, prefixesOf } from '../access/permissions.ts';
+import {
+  coversKey,
+  type KeyPermission,
+  matchingPrefix,
+  ownsPrefix,
+  type PathScope,
+  prefixesOf,
+} from '../access/permissions.ts';
 import type { User } from '../access/types.ts';
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import { SET_TOKEN } from '../base/hints.ts';
+import { memoizeWeak } from '../base/memoize.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { type Address, series } from '../ucxl/address.ts';
 import { parse, parseSeries } from '../ucxl/parse.ts';
@@ -49,31 +46,24 @@ export type Scope =
   | 'operate'
   | 'owner';
 
-export type Permission =
-  | { readonly scope: 'read' | 'approve' | 'replace' | 'operate' }
-  /** A null key means every key. */
-  | {
-      readonly scope: 'sign' | 'decrypt';
-      readonly key: KeyId | null;
-      readonly name: string;
-      /** Only a user's `decrypt` can be limited to the ciphertexts with one label. */
-      readonly label?: string;
-    }
+interface PathPermission {
+  readonly scope: PathScope;
   /** An address or pattern in canonical form. Null means every address. */
-  | { readonly scope: 'write'; readonly address: string | null };
+  readonly address: string | null;
+}
 
-/** A logged-in user, and the permissions that host tokens cannot have. */
+/** A permission of a token or user, with its key or path resolved (permissions.ts). */
+export type Permission =
+  | { readonly scope: 'read' | 'approve' | 'replace' | 'operate' | 'audit' }
+  | (KeyPermission & { readonly name: string })
+  | PathPermission;
+
 export interface LoggedInUser {
   readonly user: User;
-  /** Each of these permissions includes reading its key. */
-  readonly keys: readonly { readonly scope: KeyScope; readonly key: KeyId }[];
+  /** A user's permission for a key or path includes reading it. */
+  readonly may: readonly Permission[];
   /** Whether a key was created under one of the user's prefixes. Absent if the user has none. */
   readonly owns?: (key: KeyId) => boolean;
-  /** Each of these includes reading its addresses. A null pattern means every address. */
-  readonly paths: readonly {
-    readonly scope: 'read' | 'write' | 'unseal';
-    readonly pattern: Address | null;
-  }[];
   /** Set for an administrator on a forked host. Most requests fail with this error. */
   readonly forked?: BzzzError;
 }
@@ -119,30 +109,33 @@ export const callerText = (token: string): string =>
 /** A kind of permission that admits a user to some operations in place of their scope. */
 export type UserScope = 'any' | 'key' | 'path' | 'unseal' | 'audit';
 
-export function hasUserScope(
-  { user, keys, owns, paths }: LoggedInUser,
-  needed: UserScope,
-): boolean {
+export function hasUserScope({ may, owns }: LoggedInUser, needed: UserScope): boolean {
   if (needed === 'any') return true;
-  if (needed === 'key') return keys.length > 0 || owns !== undefined;
-  if (needed === 'audit') return user.may.includes('audit');
-  return paths.some(({ scope }) => needed === 'path' || scope === 'unseal');
+  if (needed === 'key') return may.some((one) => 'key' in one) || owns !== undefined;
+  return may.some((one) => (needed === 'path' ? 'address' in one : one.scope === needed));
 }
 
-/** @param key by default, any key. */
-function mayRevoke({ may, login }: Rights, key?: KeyId): boolean {
-  const matches = (other: KeyId | null): boolean => !key || other === null || other === key;
-  if (login === undefined) return may.some((one) => one.scope === 'sign' && matches(one.key));
-  return login.user.admin || login.keys.some((one) => one.scope === 'revoke' && matches(one.key));
-}
+const hasKey = ({ may }: LoggedInUser, keyId: string): boolean =>
+  may.some((one) => 'key' in one && one.key === keyId);
+
+/** A host token may revoke with the keys with which it may sign. */
+const revokeScope = ({ login }: Rights): 'sign' | 'revoke' =>
+  login === undefined ? 'sign' : 'revoke';
+
+/** `read:PATH` and `approve:KEY` do not give the scopes `read` and `approve`, which have no target. */
+const givenScope = (one: Permission): string | undefined =>
+  ('address' in one && one.scope === 'read') || ('key' in one && one.scope === 'approve')
+    ? undefined
+    : one.scope;
 
 /** Whether a token has the scope for at least one key or address. */
-export const allows = (grant: TokenGrant, needed: Scope): boolean =>
-  needed === 'open' ||
-  needed === 'authenticated' ||
-  (needed === 'revoke' && mayRevoke(grant)) ||
-  ((needed === 'sign' || needed === 'decrypt') && grant.login?.owns !== undefined) ||
-  grant.may.some(({ scope }) => scope === needed || (scope === 'operate' && needed === 'read'));
+export function allows(grant: TokenGrant, needed: Scope): boolean {
+  const has = (scope: Scope): boolean => grant.may.some((one) => givenScope(one) === scope);
+  if (needed === 'open' || needed === 'authenticated') return true;
+  if (needed === 'revoke') return grant.login?.user.admin === true || has(revokeScope(grant));
+  if ((needed === 'sign' || needed === 'decrypt') && grant.login?.owns !== undefined) return true;
+  return has(needed) || (needed === 'read' && has('operate'));
+}
 
 /**
  * @param what names the request in the error, such as `POST /v1/leave`.
@@ -207,7 +200,7 @@ export interface NamedKey {
 export function maySeeKey(grant: Grant, keyId: string): boolean {
   const login = limitedReader(grant);
   if (login === undefined || login.owns?.(keyId as KeyId)) return true;
-  return login.keys.some(({ key }) => key === keyId);
+  return hasKey(login, keyId);
 }
 
 /**
@@ -218,7 +211,7 @@ export function isLookalike(grant: Grant, { name, keyId, owner }: NamedKey): boo
   const login = loginOf(grant);
   if (login?.owns === undefined || ownsPrefix(login.user, owner?.prefix)) return false;
   if (matchingPrefix(prefixesOf(login.user), name) === undefined) return false;
-  return !login.keys.some(({ key }) => key === keyId);
+  return !hasKey(login, keyId);
 }
 
 /** Even `read` does not show a lookalike. Operators see it, so that they can retire it. */
@@ -239,16 +232,34 @@ export function checkPrefix({ user }: LoggedInUser, name: string): void {
   });
 }
 
+/** Listings match every file against each pattern, so it is parsed once. */
+const patternOf = memoizeWeak(({ address }: PathPermission): Address | null =>
+  address === null ? null : parse(address),
+);
+
+/** The addresses that a {@link limitedReader} may read. A null pattern means every address. */
+export const readablePatterns = (grant: Grant): readonly (Address | null)[] | undefined =>
+  limitedReader(grant)
+    ?.may.filter((one) => 'address' in one)
+    .map(patternOf);
+
+/** For `read`, every permission for a path counts. */
+const hasPath = (
+  may: readonly Permission[],
+  needed: PathScope,
+  matches: (pattern: Address) => boolean,
+): boolean =>
+  may.some((one) => {
+    if (!('address' in one) || (needed !== 'read' && one.scope !== needed)) return false;
+    const pattern = patternOf(one);
+    return pattern === null || matches(pattern);
+  });
+
 export const coversPath = (
-  { paths }: LoggedInUser,
+  { may }: LoggedInUser,
   needed: 'read' | 'unseal',
   address: Address,
-): boolean =>
-  paths.some(
-    ({ scope, pattern }) =>
-      (needed === 'read' || scope === needed) &&
-      (pattern === null || matchesPattern(pattern, address)),
-  );
+): boolean => hasPath(may, needed, (pattern) => matchesPattern(pattern, address));
 
 /** @throws UNAUTHORISED unless one of the user's paths covers the address. */
 export function checkPath(login: LoggedInUser, needed: 'read' | 'unseal', address: Address): void {
@@ -351,38 +362,28 @@ function checkCovered(grant: Rights, target: Target): void {
     throw missingPermission(grant, `writing to ${target.address}`, 'write', target.address);
   }
   const { key: keyId, name, scope = 'sign' } = target;
-  if (scope === 'revoke') {
-    if (mayRevoke(grant, keyId)) return;
-    throw missingPermission(grant, `revoking with key ${name}`, grant.login ? scope : 'sign', name);
-  }
+  if (scope === 'revoke')
+    throw missingPermission(grant, `revoking with key ${name}`, revokeScope(grant), name);
   if (scope === 'sign') throw missingPermission(grant, `signing with key ${name}`, scope, name);
   const needed = grant.login && target.label ? `${name}/${target.label}` : name;
   throw missingPermission(grant, `using key ${name}`, scope, needed).withDetails({ keyId });
 }
 
-const isCovered = ({ may, login }: Rights, target: Target): boolean =>
-  may.some((one) => covers(one, target)) ||
-  ('key' in target && target.scope !== 'revoke' && login?.owns?.(target.key) === true);
-
-function covers(permission: Permission, target: Target): boolean {
-  if ('key' in permission && 'key' in target) {
-    if ('label' in permission && permission.label !== target.label) return false;
-    const isSameScope = permission.scope === (target.scope ?? 'sign');
-    return isSameScope && (permission.key === null || permission.key === target.key);
-  }
-  if (permission.scope !== 'write' || !('address' in target)) return false;
-  const { address } = permission;
-  return address === null || matchesPattern(parse(address), parseSeries(target.address));
+function isCovered(rights: Rights, target: Target): boolean {
+  const { may, login } = rights;
+  if ('address' in target)
+    return hasPath(may, 'write', (pattern) => matchesPattern(pattern, parseSeries(target.address)));
+  const { key: keyId, scope = 'sign', label } = target;
+  if (scope === 'revoke' ? login?.user.admin : login?.owns?.(keyId)) return true;
+  const use = { scope: scope === 'revoke' ? revokeScope(rights) : scope, keyId, label };
+  return may.some((one) => 'key' in one && coversKey(one, use));
 }
 
-/** Formats a permission in the syntax of `--may`. */
+/** Formats a token's permission in the syntax of `--may`. */
 export function permissionText(permission: Permission): string {
-  if (permission.scope === 'sign') {
-    return permission.key === null ? 'sign' : `sign:${permission.name}`;
-  }
-  if (permission.scope === 'decrypt') return `decrypt:${permission.name}`;
-  if (permission.scope === 'write') {
-    return permission.address === null ? 'write' : `write:${permission.address}`;
-  }
-  return permission.scope;
+  const { scope } = permission;
+  if ('address' in permission && permission.address !== null)
+    return `${scope}:${permission.address}`;
+  if ('key' in permission && permission.key !== null) return `${scope}:${permission.name}`;
+  return scope === 'decrypt' ? 'decrypt:*' : scope;
 }

@@ -4,13 +4,13 @@
  * @module
  */
 import { z } from 'zod';
+import { permissionSyntax } from '../access/permissions.ts';
 import { TOKEN_STATUSES } from '../auth/token-lifecycle.ts';
 import { text, time, type ViewOf } from '../base/api-schemas.ts';
 import { LIMITS } from '../base/limits.ts';
 
 const permissionWord = text(1_100).meta({
-  description:
-    'Scope: read, sign, sign:KEY, decrypt:KEY, decrypt:*, write, write:PATH, write:ADDRESS, approve, replace or operate',
+  description: `Scope: ${permissionSyntax('token')}`,
 });
 export const tokenRequest = z.strictObject({
   may: z.array(permissionWord).min(1).max(32),

@@ -3,7 +3,7 @@
  * cannot be undone. Pure.
  * @module
  */
-import { isExpired, keyIdIn, parseUserPermission } from '../access/permissions.ts';
+import { isExpired, keyIdIn, parsePermission } from '../access/permissions.ts';
 import type { AccessList } from '../access/types.ts';
 import { longestFirst, USE_LIMITS } from '../audit/key-use.ts';
 import { isoTime } from '../base/iso-time.ts';
@@ -54,7 +54,7 @@ function usersOf(
   return list.users.flatMap((user) => {
     const may = [
       ...user.may.filter((text) => {
-        const permission = parseUserPermission(text);
+        const permission = parsePermission(text, 'user');
         if (permission?.scope === 'keys') return permission.prefix === owner?.prefix;
         return permission !== undefined && 'key' in permission && isThisKey(permission.key);
       }),

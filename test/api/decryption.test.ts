@@ -38,7 +38,7 @@ async function setUp() {
   });
   const resolveKey = (name: string) => party.key(name).keyId as KeyId;
   const call = async (permissions: string, name: keyof typeof ROUTES, value: object) => {
-    const may = parsePermissions(permissions.split(','), { resolveKey, canonicalPattern: String });
+    const may = parsePermissions(permissions.split(','), { resolveKey, expand: (one) => one });
     const grant = { token: 'app', actor: 'token app', may, ended: forever() };
     const request = { grant, sender: 'token app', name, label: name, signal: forever() };
     return api.invoke(

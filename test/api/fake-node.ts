@@ -248,6 +248,7 @@ const TOKEN = {
   createdAt: TIME,
   expiresAt: TIME,
   usedAt: null,
+  status: 'active' as const,
 };
 
 const FEW_VOTERS = {

@@ -1,6 +1,9 @@
+/** The permissions of users and host tokens, and the scopes that they give. */
 import { expect, it } from 'vitest';
+import { parsePermission } from '../../src/access/permissions.ts';
 import type { User } from '../../src/access/types.ts';
-import { checkScope, checkTarget, type Rights } from '../../src/auth/scope.ts';
+import { parsePermissions } from '../../src/auth/permissions.ts';
+import { checkScope, checkTarget, permissionText, type Rights } from '../../src/auth/scope.ts';
 import { rightsOf } from '../../src/auth/user-rights.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { admin, firstList, user } from '../access/support.ts';
@@ -44,4 +47,43 @@ it('lets a host token revoke only if it may sign with the key', () => {
   expect(revokeAs(signer(null))).not.toThrow();
   expect(revokeAs(signer(staff))).toThrow('revoking with key tls');
   expect(revokeAs({ token: 'ci', may: [{ scope: 'operate' }] })).toThrow('does not allow');
+});
+
+const scopes = (text: string) =>
+  parsePermissions([text], { resolveKey: () => tls, expand: (one) => one });
+
+it.each([
+  ['read', 'both'],
+  ['write', 'both'],
+  ['write:ucxl://shared:notes@lab:any/**', 'both'],
+  ['sign:tls', 'both'],
+  ['decrypt:tls', 'both'],
+  ['operate', 'both'],
+  ['sign', 'token'],
+  ['decrypt:*', 'token'],
+  ['replace', 'token'],
+  ['read:docs/', 'user'],
+  ['unseal:docs/', 'user'],
+  ['decrypt:tls/db', 'user'],
+  ['approve:tls', 'user'],
+  ['revoke:tls', 'user'],
+  ['keys:shop-', 'user'],
+  ['audit', 'user'],
+  ...['owner', 'decrypt', 'revoke', 'unseal', 'sign:', 'sign:*', 'sign:tls/db', 'write:'].map(
+    (text) => [text, 'neither'],
+  ),
+])('the permission %s is for: %s', (text, who) => {
+  expect(parsePermission(text, 'user') !== undefined).toBe(who === 'both' || who === 'user');
+  if (who === 'both' || who === 'token') expect(scopes(text).map(permissionText)).toEqual([text]);
+  else expect(() => scopes(text)).toThrow(`invalid scope "${text}"`);
+});
+
+it.each([
+  ['read:docs/', 'read'],
+  ['write', 'read'],
+  ['approve:tls', 'approve'],
+  ['audit', 'operate'],
+] as const)("a user's %s does not give the scope %s", (permission, scope) => {
+  const grant = { ...bob(permission), actor: 'bob', ended: new AbortController().signal };
+  expect(() => checkScope(scope, grant, 'this')).toThrow(/no permission|not available to users/);
 });

@@ -186,7 +186,7 @@ it.each([
   [{ admin: true }, /^run `bzzz user edit ada --add sign:ca`/],
   [{ admin: true, expires: 1 }, /^ask another administrator to run/],
 ])('a user with %j is told who can add a permission', (fields, hint) => {
-  const login = { user: user('ada', fields), keys: [], paths: [] };
+  const login = { user: user('ada', fields), may: [] };
   expect(userLacks(login, 'this', 'sign:ca').hint).toMatch(hint);
 });
 

@@ -90,7 +90,7 @@ it.each([
   [reader, `--add unseal:${SECRET}`],
   [liar, 'no host of the cluster can decrypt'],
 ])('get advises a permission only if a member is a reader (%#)', async ({ self }, text) => {
-  const refusal = userLacks({ user: user('ada'), keys: [], paths: [] }, 'this', 'unseal:PATH');
+  const refusal = userLacks({ user: user('ada'), may: [] }, 'this', 'unseal:PATH');
   const { a, b, bzzz } = await setUp({ resolve: [HEAD], unseal: [refusal] });
   for (const host of [a, b]) host.members = [{ ...a.address, peerId: self }];
   const { code, stderr } = await bzzz('get secrets/db');

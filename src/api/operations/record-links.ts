@@ -6,7 +6,7 @@
  */
 
 import { z } from 'zod';
-import { limitedReader } from '../../auth/scope.ts';
+import { readablePatterns } from '../../auth/scope.ts';
 import { countParam, flagParam } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -134,7 +134,7 @@ const queryLinks = operation({
     addresses.query(start, {
       ...query,
       ...consistencyOf({ stale, consistent }),
-      within: limitedReader(grant)?.paths.map(({ pattern }) => pattern),
+      within: readablePatterns(grant),
       ...(type === undefined ? {} : { type }),
       ...(after === undefined ? {} : { after }),
     }),

@@ -16,8 +16,6 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { defaultTokenName } from '../../base/named-token.ts';
 import { formatToken } from '../../base/token-text.ts';
 import * as s from '../../schemas/token-schemas.ts';
-import { series } from '../../ucxl/address.ts';
-import { parseSearchPattern } from '../../ucxl/versions/queries/search.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */
@@ -60,7 +58,7 @@ const createToken = operation({
     const accessPoint = accessPointOf(deps.access);
     const may = parsePermissions(body.may, {
       resolveKey: (name) => party.findKey(name).keyId as KeyId,
-      canonicalPattern: (text) => series(records.resolver.expand(parseSearchPattern(text))),
+      expand: (pattern) => records.resolver.expand(pattern),
     });
     const name = body.name ?? unusedName(tokens, body.may[0]);
     const created = await tokens.create({ ...body, may, name });

@@ -3,6 +3,7 @@
  * programs scoped access to this host's API over HTTPS.
  * @module
  */
+import { permissionSyntax } from '../../access/permissions.ts';
 import { scopeLabel } from '../../auth/scope-label.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -196,11 +197,15 @@ const tokenText = (
       : [['old secret expires', token.overlapEndsAt] as const]),
   ]);
 
+/** Includes expired tokens and old secrets. */
+const listAll = (client: ControlClient): Promise<readonly TokenView[]> =>
+  client.invoke('GET /v1/tokens', { query: { all: 1 } });
+
 const toMinutes = (time: string): string => time.replace(/:\d\d\.\d+Z$/, 'Z');
 
 async function list(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const tokens = await client.invoke('GET /v1/tokens', { query: { all: 1 } });
+  const tokens = await listAll(client);
   const time = (text: string): string => (context.full ? text : toMinutes(text));
   context.result(
     tokens,
@@ -283,7 +288,7 @@ export function addTokens(program: Command, act: Act): void {
     )
     .requiredOption(
       '--may <scopes>',
-      'Comma-separated scopes: read, sign, sign:KEY, decrypt:KEY, decrypt:*, write, write:PATH, approve, replace, operate',
+      `Comma-separated scopes: ${permissionSyntax('token')}`,
       commaList,
     )
     .option('--name <name>', 'Name of the token in the audit log and in `token ls`')

@@ -50,7 +50,7 @@ export const JSON_OUTPUT: HelpTable = {
         ['cert ssh', '{identity, principals, critical, extensions, serial, expires, text, file?}'],
         [
           'cert revoke',
-          '{added:[serial], entries, number, expires, warnings, file?}; managed CA: also {ca, revoked:[serial], lacking:[peerId], copy}',
+          '{ca, added:[serial], revoked:[serial], entries, number, expires, lacking:[peerId], copy, warnings, file?}',
         ],
         [
           'agent',

@@ -856,7 +856,7 @@ export interface NodeRoutes {
       expiresAt: string;
       usedAt: string | null;
       suspended?: true;
-      status?: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
+      status: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
       replacedBy?: string;
       token: string;
     };
@@ -873,7 +873,7 @@ export interface NodeRoutes {
       expiresAt: string;
       usedAt: string | null;
       suspended?: true;
-      status?: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
+      status: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
       replacedBy?: string;
       token: string;
       overlapEndsAt: string;

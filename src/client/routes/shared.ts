@@ -398,7 +398,7 @@ export type Token = {
   expiresAt: string;
   usedAt: string | null;
   suspended?: true;
-  status?: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
+  status: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
   replacedBy?: string;
 };
 

@@ -34,7 +34,7 @@ it.each([
   ['user ls', 'operate', '--add operate`'],
   ['user edit', 'operate', 'ask an administrator to run this command'],
 ])('suggests a permission that is enough for `%s`', (line, permission, hint) => {
-  const refusal = userLacks({ user: user('bob'), keys: [], paths: [] }, 'this', permission);
+  const refusal = userLacks({ user: user('bob'), may: [] }, 'this', permission);
   expect(shown(line, refusal).hint).toContain(hint);
 });
 

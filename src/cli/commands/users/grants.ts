@@ -7,9 +7,9 @@
 import { addOwnerAdvice, ownerClaimAdvice, ownerlessCredentials } from '../../../access/claims.ts';
 import {
   matchingPrefix,
-  parseUserPermission,
+  parsePermission,
   prefixesOf,
-  type UserPermission,
+  type TypedPermission,
 } from '../../../access/permissions.ts';
 import type { User } from '../../../access/types.ts';
 import { permissionPattern } from '../../../auth/permissions.ts';
@@ -75,7 +75,7 @@ function checkSuite(name: string, { suite }: ClusterKey, isDecryption: boolean):
 }
 
 /** Returns the user's right that already includes everything to which a permission is limited. */
-function widerRight(one: UserPermission, { may, admin }: User): string | undefined {
+function widerRight(one: TypedPermission, { may, admin }: User): string | undefined {
   if ('label' in one) return may.find((text) => text === `decrypt:${one.key}`);
   if (!('path' in one) || one.scope === 'unseal') return undefined;
   if (one.scope === 'write') return may.find((text) => text === 'write');
@@ -83,7 +83,7 @@ function widerRight(one: UserPermission, { may, admin }: User): string | undefin
 }
 
 function checkPermission(text: string, user: User, keys: ReadonlyMap<string, ClusterKey>): void {
-  const one = parseUserPermission(text);
+  const one = parsePermission(text, 'user');
   if (one === undefined) return;
   if ('path' in one) permissionPattern(one.path, one.scope);
   const noEffect = (why: string, hint: string): BzzzError =>

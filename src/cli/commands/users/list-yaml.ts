@@ -6,7 +6,7 @@
 
 import { isAlias, isMap, isNode, isScalar, isSeq, stringify } from 'yaml';
 import { oidcCredential, requiredClaims } from '../../../access/claims.ts';
-import { PERMISSION_SYNTAX, parseUserPermission } from '../../../access/permissions.ts';
+import { parsePermission, permissionSyntax } from '../../../access/permissions.ts';
 import { type AccessList, type Credential, LOGIN_NAME, type User } from '../../../access/types.ts';
 import type { KeyId } from '../../../base/brands.ts';
 import { joinNames } from '../../../base/counted.ts';
@@ -77,8 +77,8 @@ export function parseAllow(text: string): User['allow'][number] {
 
 /** @throws BAD_REQUEST. */
 export function checkPermission(text: string): string {
-  if (parseUserPermission(text) !== undefined) return text;
-  throw invalid(`invalid permission ${quoted(text)}`, `use ${PERMISSION_SYNTAX}`);
+  if (parsePermission(text, 'user') !== undefined) return text;
+  throw invalid(`invalid permission ${quoted(text)}`, `use ${permissionSyntax('user')}`);
 }
 
 /** A time needs its zone, so that every host reads a file alike. */

@@ -5,7 +5,7 @@
 
 import { oidcCredential } from '../../../access/claims.ts';
 import { HISTORY_FILE_BYTES } from '../../../access/history-file.ts';
-import { PERMISSION_SYNTAX } from '../../../access/permissions.ts';
+import { permissionSyntax } from '../../../access/permissions.ts';
 import type { Credential, User } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { quoted } from '../../../base/escape.ts';
@@ -41,7 +41,7 @@ export const SSH_KEY = [
 ] as const;
 export const MAY = [
   '--may <permissions>',
-  `Comma-separated permissions: ${PERMISSION_SYNTAX}`,
+  `Comma-separated permissions: ${permissionSyntax('user')}`,
   commaList,
 ] as const;
 export const ALLOW = [
