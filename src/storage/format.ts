@@ -31,7 +31,7 @@ export const formatFile = (db: string): string => join(dirname(db), 'format');
 
 /**
  * @returns the format in the file, or 1 if there is no file.
- * @throws SCHEMA_TOO_NEW if this release does not know the format; DISK_FAILED.
+ * @throws SCHEMA_TOO_NEW if the format is unknown; DISK_FAILED.
  */
 export async function readFormat(file: string): Promise<number> {
   const text = await readFile(file, 'utf8').catch((thrown: unknown) => {
@@ -85,7 +85,7 @@ export async function migrateDataDir(
 }
 
 /**
- * Migrates salvaged rows, and carries over the damaged store's list markers. All steps run, because
+ * Migrates salvaged rows, and carries over the damaged store's list markers. The steps run again, because
  * the record of the format may be lost, and a row that a migration has replaced may be back.
  * @param damaged the folder of the damaged store.
  * @throws SCHEMA_TOO_NEW, DISK_FAILED.
@@ -100,7 +100,8 @@ export async function migrateSalvaged(root: KeyValue, db: string, damaged: strin
   for (const list of MARKED_LISTS)
     if (recorded.includes(list) || (await isListMarked(damaged, list))) await markList(db, list);
   await dropCorruptFormatRows(root);
-  await migrateDataDir(root, db, { from: 1 });
+  // Format 2 only compacts the database files, which are new.
+  await migrateDataDir(root, db, { from: 2 });
 }
 
 /**

@@ -57,7 +57,7 @@ const FULL_SCORE_TERMS = 5;
 
 /**
  * Returns the score components, each in [0, 1].
- * @param known the ciphersuites and protocols that this release supports.
+ * @param known the ciphersuites and protocols that this host supports.
  */
 export function scoreComponents(seen: Observation, known: Capabilities): Weights {
   return {

@@ -26,7 +26,7 @@ export interface VoterRankingDeps {
   readonly roster: () => RosterView;
   readonly clock: Clock;
   readonly weights: Weights;
-  /** The ciphersuites and protocols that this release supports. */
+  /** The ciphersuites and protocols that this host supports. */
   readonly known: Capabilities;
   readonly term: () => Term;
   readonly history: () => readonly TermRecord[];

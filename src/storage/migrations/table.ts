@@ -4,7 +4,7 @@
  * To change the shape of a row, add a step to the format of the next release, with one file for each
  * area. The live loader then accepts only the new shape. A step follows these rules:
  *
- * - **It is idempotent, and accepts any mix of old and new rows.** All steps run again after a
+ * - **It is idempotent, and accepts any mix of old and new rows.** The steps run again after a
  *   salvage, which can bring back overwritten rows, and after release 0.1 has run, which ignores the
  *   format. Rows in a restored store may be in the new shape already.
  * - **Any table may be missing**, because backups and snapshots contain only some.

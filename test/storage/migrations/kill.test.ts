@@ -8,7 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { COMPAT_DIR } from '../../../scripts/release/recordings.ts';
+import { salvageDataDir } from '../../../src/backup/salvage/salvage.ts';
 import { sha256, toHex } from '../../../src/base/bytes.ts';
+import { dataDirPaths } from '../../../src/storage/datadir-paths.ts';
 import { formatFile, migrateDataDir, readFormat } from '../../../src/storage/format.ts';
 import { isListMarked, MARKED_LISTS } from '../../../src/storage/list-markers.ts';
 import { migrate } from '../../../src/storage/migrations/migrate.ts';
@@ -82,6 +84,29 @@ it.each(ARCHIVES)(
     const stable = (all: Record<string, string>) =>
       Object.entries(all).filter(([key]) => !isCleanup(key));
     expect(stable(await rows())).toEqual(stable(after));
+  },
+);
+
+it.each([
+  ['data-d395cbd.tar.gz', false],
+  ['data-deb4b5b4-users.tar.gz', true],
+])(
+  'salvages %s although its record of the format is corrupt',
+  { timeout: 60_000 },
+  async (archive, hadLists) => {
+    unpack(archive);
+    const held = Object.keys(await rows()).filter((key) => /^shares![as]\//.test(key));
+    await withStore(db, async (root) => {
+      for (const key of ['node!format', 'node!boot']) await root.put(key, Uint8Array.of(255));
+    });
+    const before = await rows();
+    await expect(withStore(db, (root) => migrateDataDir(root, db))).rejects.toThrow('corrupt');
+    expect(await rows()).toEqual(before);
+    const { shares } = await salvageDataDir(dataDirPaths(work), Date.now());
+    expect([shares, await files()]).toEqual([
+      held.length,
+      { format: DATA_FORMAT, markers: [hadLists, hadLists] },
+    ]);
   },
 );
 
