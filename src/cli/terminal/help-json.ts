@@ -54,7 +54,7 @@ export const JSON_OUTPUT: HelpTable = {
         ],
         [
           'agent',
-          '{socket, keys:[{name, publicKey, fingerprint, forms}]}; with --transit: {address, tokenFile, certificateFile}; with --api: {address, tokenFile}',
+          '{socket, keys:[{name, publicKey, fingerprint, forms}]}; with --transit: {address, tokenFile, certificateFile}; with --api: {address, tokenFile}; with both: {transit, api}',
         ],
         [
           'sign',
