@@ -247,14 +247,5 @@ export class RemoteAgent {
 }
 
 /** Lists the keys for which the host is a requester, and that its token may sign with. */
-async function signableKeys(host: HostClient): Promise<readonly KeyView[]> {
-  try {
-    return (await host.unchecked('GET /v1/keys', { query: { signable: '1' } })) as KeyView[];
-  } catch (thrown) {
-    if (toBzzzError(thrown).code !== 'BAD_REQUEST') throw thrown;
-    // An older host does not know the parameter, and reveals the token's scopes only when it signs.
-    const { peerId } = await host.unchecked('GET /v1/status');
-    const keys = (await host.unchecked('GET /v1/keys')) as KeyView[];
-    return keys.filter(({ requesters }) => requesters.some((peer) => peer === peerId));
-  }
-}
+const signableKeys = (host: HostClient): Promise<readonly KeyView[]> =>
+  host.unchecked('GET /v1/keys', { query: { signable: '1' } }) as Promise<KeyView[]>;
