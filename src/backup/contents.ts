@@ -1,7 +1,7 @@
 /**
  * The types and schemas of a backup's contents: the node's identity, rows from its store and its
- * key shares. Both file format versions use them. Signing nonces and election votes are
- * deliberately absent. Nonces exist only in memory. Backed-up votes would mislead a restored node,
+ * key shares. Both file format versions use them. A backup has no signing nonces and no
+ * election votes. Nonces exist only in memory. Backed-up votes would mislead a restored node,
  * which may have voted again after the backup.
  * @module
  */
@@ -16,14 +16,13 @@ import { Secret } from '../threshold/secret.ts';
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 
 /**
- * The error for contents that decrypt but do not parse. Decryption proves that they are not
- * corrupt, so a newer release must have written them.
+ * The error for contents that decrypt but do not parse.
  */
 export const unsupportedVersion = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'unsupported backup format', {
     cause,
-    why: 'the backup was created by a newer version of bzzz',
-    hint: 'restore the backup with the version of bzzz that created it',
+    why: 'the file decrypts, but its contents are not those of a bzzz backup',
+    hint: 'use another backup, or a snapshot',
   });
 
 /**

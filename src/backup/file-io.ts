@@ -6,7 +6,6 @@
  */
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { equalBytes } from '../base/bytes.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import { syncDir, writeAtomically } from '../system/atomic-write.ts';
 import {
@@ -14,15 +13,17 @@ import {
   fileCalls,
   renameWithoutReplacing,
 } from '../system/rename-without-replacing.ts';
-import type { BackupSource } from './format-v2.ts';
 
 const READ_BYTES = 262_144;
+
+/** Streams a file. Each call starts from the beginning. The parts may share one buffer. */
+export type FileSource = () => AsyncIterable<Uint8Array>;
 
 export interface WriteOptions<T> {
   readonly path: string;
   readonly parts: AsyncIterable<Uint8Array>;
   /** Verifies the written file before it is renamed. Must throw if the file is not intact. */
-  readonly check: (written: BackupSource) => Promise<T>;
+  readonly check: (written: FileSource) => Promise<T>;
 }
 
 /**
@@ -72,10 +73,10 @@ export async function checkReadable(path: string): Promise<void> {
 }
 
 /**
- * Streams a backup file. Its mode and owner are not checked, because it is encrypted. All parts
+ * Streams a file. Its mode and owner are not checked, because its secrets are encrypted. All parts
  * share one buffer.
  */
-export function fileSource(path: string): BackupSource {
+export function fileSource(path: string): FileSource {
   return async function* () {
     const file = await open(path, 'r');
     try {
@@ -92,7 +93,7 @@ export function fileSource(path: string): BackupSource {
 }
 
 /** Like {@link fileSource}, but opens the file only once, so it stays readable after `setuid`. */
-export function heldFile(path: string): { readonly source: BackupSource } & AsyncDisposable {
+export function heldFile(path: string): { readonly source: FileSource } & AsyncDisposable {
   let file: FileHandle | undefined;
   return {
     async *source() {
@@ -107,23 +108,6 @@ export function heldFile(path: string): { readonly source: BackupSource } & Asyn
     },
     [Symbol.asyncDispose]: async () => file?.close(),
   };
-}
-
-/** The CBOR with which each format version starts: a map with the fields `v` and `kdf`. */
-const HEADERS = [
-  { version: 1, offset: 0, bytes: Buffer.from('\xa4av\x01ckdf', 'latin1') },
-  { version: 2, offset: 2, bytes: Buffer.from('\xa3av\x02ckdf', 'latin1') },
-] as const;
-
-/** Identifies a regular file by its first bytes. @throws file system errors. */
-export async function backupVersion(file: string): Promise<1 | 2 | 'empty' | 'unknown'> {
-  for await (const start of fileSource(file)()) {
-    const header = HEADERS.find(({ offset, bytes }) =>
-      equalBytes(bytes, start.subarray(offset, offset + bytes.length)),
-    );
-    return header?.version ?? 'unknown';
-  }
-  return 'empty';
 }
 
 export const DISK_FULL_CODES: readonly string[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];

@@ -3,16 +3,14 @@
  * TLS key, tokens and access list on which its API clients depend. The CA certificate and the pin
  * derive from the TLS key.
  *
- * A host seal contains this state as one DAG-CBOR value. A backup contains it as extra rows.
+ * A host seal contains this state as one DAG-CBOR value.
  * @module
  */
 
-import { hkdfSync, type KeyObject } from 'node:crypto';
 import { privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { z } from 'zod';
 import { encodeSignedList } from '../access/list.ts';
-import { ACCESS_TABLE } from '../access/replication/store.ts';
 import { ACCESS_LIMITS } from '../access/types.ts';
 import { decodeToken, SUSPENDED_TOKENS, type TokenStore } from '../auth/token-store.ts';
 import type { PeerId } from '../base/brands.ts';
@@ -24,7 +22,7 @@ import type { Env, KeyValue } from '../base/ports.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { isOutOfDescriptors } from '../base/system-reason.ts';
 import type { Config } from '../config/config.ts';
-import { decrypt, KEY_BYTES, takeKey, wipe } from '../mpc/keys/sharefile.ts';
+import { wipe } from '../mpc/keys/sharefile.ts';
 import { RECOVERY_TABLE } from '../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../mpc/protection/recovery-key.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
@@ -40,20 +38,12 @@ import {
 } from '../storage/host-keys.ts';
 import { peerIdOf } from '../storage/identity.ts';
 import type { ListSource } from './access-lists.ts';
-import {
-  type DecryptedBackup,
-  decodePart,
-  headFields,
-  rowSchema,
-  unsupportedVersion,
-} from './contents.ts';
+import { headFields, rowSchema } from './contents.ts';
 
-/** The backup row that holds the fields of {@link listenerSchema}. */
-const LISTENER = { table: 'node', key: 'listener' } as const;
 const NO_DATA = new Uint8Array(0);
 
 const pem: z.ZodType<Uint8Array> = field.bytesUpTo(HOST_KEY_BYTES);
-const listenerSchema = z.object({
+export const listenerSchema = z.object({
   /** `http.key` in PEM, or null if the host has none. An operator's own key is not included. */
   tlsKey: pem.nullable(),
   /** The listener's settings. A restore only reports them, because the new machine may differ. */
@@ -71,7 +61,7 @@ const stateSchema = z.object({
   omittedTokens: field.uint,
   /** The whole list and not just its hash, so that the writer of a snapshot cannot withhold it. */
   accessList: signedList.exactOptional(),
-  /** See roster-anchor.ts. Absent before the hardening, and in the seals of 0.5 and earlier. */
+  /** See roster-anchor.ts. Absent before the hardening. A restore must not rely on its presence. */
   rosterAnchor: z.object({ epoch: field.epoch, head: field.bytes(32) }).exactOptional(),
 });
 
@@ -82,8 +72,6 @@ type ListenerConfig = Pick<Config, 'httpListen' | 'httpNames' | 'httpCertificate
 export interface HostState extends Readonly<Omit<z.infer<typeof stateSchema>, 'v'>> {
   /** Derived from `identity`. */
   readonly peerId: PeerId;
-  /** Set for a backup from 0.3 or earlier, which has no tokens and no TLS key. */
-  readonly isLegacy?: boolean;
   /** Set for a backup with access lists. They are among its rows, and `accessList` is absent. */
   readonly hasListRows?: boolean;
 }
@@ -114,13 +102,6 @@ const settingsOf = ({
         ...(httpNames.length === 0 ? {} : { BZZZ_HTTP_NAMES: httpNames.join(',') }),
         ...(httpCertificate === undefined ? {} : { BZZZ_HTTP_CERT: httpCertificate }),
       };
-
-/**
- * The key of a backup's listener row. A restore copies every row to the database, where the TLS key
- * must be no easier to read than the identity key.
- */
-export const listenerKey = (identity: Uint8Array): KeyObject =>
-  takeKey(new Uint8Array(hkdfSync('sha256', identity, NO_DATA, 'bzzz/backup/listener', KEY_BYTES)));
 
 export interface HostStateDeps extends Pick<Env, 'log'> {
   /** The root of the embedded store. */
@@ -235,39 +216,6 @@ export async function openHostState(key: RecoveryKey, seal: Uint8Array): Promise
   }
 }
 
-/** @throws BAD_MESSAGE. */
-export async function hostStateOfBackup({
-  head,
-  items,
-}: Pick<DecryptedBackup, 'head' | 'items'>): Promise<HostState> {
-  const recoveryList: Row[] = [];
-  const tokens: Row[] = [];
-  let hasListRows = false;
-  let listener: z.infer<typeof listenerSchema> | undefined;
-  for await (const item of items()) {
-    if ('share' in item) continue;
-    const [key, value] = item.row;
-    if (item.table === RECOVERY_TABLE) recoveryList.push([key, value]);
-    else if (item.table === SUSPENDED_TOKENS) tokens.push([key, value]);
-    else if (item.table === ACCESS_TABLE) hasListRows = true;
-    else if (item.table === LISTENER.table && key === LISTENER.key) {
-      const plain = decrypt(listenerKey(head.identity), value, NO_DATA);
-      if (plain === undefined) throw unsupportedVersion();
-      listener = decodePart(listenerSchema, plain, plain.length);
-      wipe(plain);
-    }
-  }
-  return {
-    peerId: head.self,
-    identity: new Uint8Array(head.identity),
-    recoveryList,
-    tokens,
-    omittedTokens: 0,
-    hasListRows,
-    ...(listener ?? { tlsKey: null, settings: {}, isLegacy: true }),
-  };
-}
-
 /**
  * Writes the state to a data directory, with the tokens suspended. It must be the last step of a
  * restore, because a daemon can start once the identity exists. An existing `http.key` is kept only
@@ -281,10 +229,13 @@ export async function restoreHostState(
   { source, random }: Pick<Encryption, 'source' | 'random'>,
 ): Promise<void> {
   const key = parseIdentity(state.identity);
-  for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
-  for (const row of state.tokens) await root.sub(SUSPENDED_TOKENS).put(...row);
-  // This synced write also makes the earlier rows durable.
-  await root.sub(LISTENER.table).del(LISTENER.key, { sync: true });
+  for (const [table, rows] of [
+    [RECOVERY_TABLE, state.recoveryList],
+    [SUSPENDED_TOKENS, state.tokens],
+  ] as const) {
+    const puts = rows.map(([key, value]) => ({ type: 'put', key, value }) as const);
+    await root.sub(table).batch(puts, { sync: true });
+  }
   const encryption = { source, random, peerId: peerIdOf(key) };
   if (state.tlsKey !== null) {
     const file = await encodeHostKey('httpKey', state.tlsKey, encryption);
@@ -295,11 +246,6 @@ export async function restoreHostState(
 
 /** Tells the owner what API clients need before they work again. */
 export function restoreWarnings(state: HostState, config: ListenerConfig): string[] {
-  if (state.isLegacy === true) {
-    return [
-      'this backup was created by bzzz 0.3 or earlier, so the API tokens are lost, and so is the TLS key unless you still have http.key; give each API client a new token (`bzzz token create`) and certificate (`bzzz token certificate`)',
-    ];
-  }
   const out: string[] = [];
   if (hasUsers(state)) {
     out.push(

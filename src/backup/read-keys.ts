@@ -1,29 +1,25 @@
 /**
- * Reads the keys in a decrypted backup, without a data directory. The rows are migrated and loaded
+ * Reads the keys in a decrypted backup or a salvaged store, without a data directory. The rows are migrated and loaded
  * in memory as after a restore, so every certificate is verified.
  * @module
  */
 
 import { z } from 'zod';
-import type { KeyId, PeerId } from '../base/brands.ts';
+import type { KeyId } from '../base/brands.ts';
 import { decode, field } from '../base/codec.ts';
 import { BzzzError, isBadMessage } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { KeyValue, Logger } from '../base/ports.ts';
+import type { Logger } from '../base/ports.ts';
 import type { CertificateDeps } from '../mpc/certificate/link.ts';
 import { earlierStates } from '../mpc/certificate/recovery.ts';
 import { createEntry } from '../mpc/keys/key-entry.ts';
 import { type KeyEntry, Keyring } from '../mpc/keys/keyring.ts';
 import { matchesLink } from '../mpc/keys/links.ts';
-import { SEALS_TABLE, SETS } from '../mpc/redundancy/seal-rows.ts';
-import type { SealSet } from '../mpc/redundancy/seal-set.ts';
 import type { KeyInfo } from '../mpc/types.ts';
-import { loadRoster } from '../roster/store.ts';
-import { migrate } from '../storage/migrations/migrate.ts';
 import { suiteOf } from '../threshold/suites/index.ts';
 import type { KeyShare, Sharing } from '../threshold/types.ts';
 import type { BackupHead, BackupShare, DecryptedBackup } from './contents.ts';
-import { scratchStore } from './scratch-store.ts';
+import { migratedRows, scratchStore } from './scratch-store.ts';
 
 /** An active, disabled, pending or retained share. It has not been matched with a link yet. */
 export interface SavedShare {
@@ -86,10 +82,7 @@ export async function readBackupKeys(
       else if (item.table === 'keys') rows.set(item.row[0], new Uint8Array(item.row[1]));
     }
     const wanted = only === undefined ? rows : rowsMentioning(only, rows);
-    const root = scratchStore(new Map());
-    const kv = root.sub('keys');
-    for (const row of wanted) await kv.put(...row);
-    await migrate(root);
+    const kv = scratchStore(new Map((await migratedRows({ keys: wanted })).keys));
     const listed = await Array.fromAsync(kv.entries('h/'), ([row]) => keyIdInRow(row));
     const keyring = await Keyring.open({
       kv,
@@ -148,33 +141,6 @@ export function isShareOf({ epoch, share }: SavedShare, key: KeyInfo, suite: Sha
     if (error instanceof BzzzError && error.code === 'SHARE_CORRUPT') return false;
     throw error;
   }
-}
-
-/**
- * Verifies a backup's roster, and returns the names of its present and former members.
- * @throws the errors of `loadRoster`.
- */
-export async function readHostNames(backup: DecryptedBackup): Promise<Map<PeerId, string>> {
-  const roster = await readTable(backup, 'roster');
-  const { view } = (await loadRoster(roster, { genesis: backup.head.genesis })).chain;
-  const hosts = [...view.formerMembers.values(), ...view.members.values()];
-  return new Map(hosts.flatMap(({ peerId, name }) => (name === undefined ? [] : [[peerId, name]])));
-}
-
-/** Returns the seal sets in a backup by key id, unverified. */
-export async function readSealSets(backup: DecryptedBackup): Promise<Map<string, SealSet>> {
-  const table = await readTable(backup, SEALS_TABLE);
-  const sets = new Map<string, SealSet>();
-  for await (const [keyId, { set }] of SETS.all(table, SILENT)) sets.set(keyId, set);
-  return sets;
-}
-
-async function readTable(backup: DecryptedBackup, table: string): Promise<KeyValue> {
-  const rows: Rows = new Map();
-  for await (const item of backup.items()) {
-    if ('table' in item && item.table === table) rows.set(item.row[0], new Uint8Array(item.row[1]));
-  }
-  return scratchStore(rows);
 }
 
 const attachedSchema = z.looseObject({ keyId: field.hash<KeyId>() });

@@ -2,8 +2,10 @@
  * An in-memory store, through which the daemon's loaders read the rows of a backup or snapshot.
  * @module
  */
+
 import { compareText } from '../base/bytes.ts';
-import type { KeyValue, KeyValueOp } from '../base/ports.ts';
+import type { KeyValue, KeyValueOp, KeyValueRow } from '../base/ports.ts';
+import { migrate } from '../storage/migrations/migrate.ts';
 
 /** It is writable, so that the rows can be migrated. */
 export function scratchStore(rows: Map<string, Uint8Array>, namespace = ''): KeyValue {
@@ -27,4 +29,23 @@ export function scratchStore(rows: Map<string, Uint8Array>, namespace = ''): Key
     },
     sub: (name) => scratchStore(rows, `${namespace}${name}!`),
   };
+}
+
+/**
+ * Brings saved rows to the current data format.
+ * @param from the format in which they were saved, if the file records it.
+ * @throws SCHEMA_TOO_NEW.
+ */
+export async function migratedRows<Table extends string>(
+  tables: Readonly<Record<Table, Iterable<KeyValueRow>>>,
+  from = 1,
+): Promise<Record<Table, [string, Uint8Array][]>> {
+  const root = scratchStore(new Map());
+  const names = Object.keys(tables) as Table[];
+  for (const name of names) for (const row of tables[name]) await root.sub(name).put(...row);
+  await migrate(root, { from });
+  const migrated = {} as Record<Table, [string, Uint8Array][]>;
+  for (const name of names)
+    migrated[name] = await Array.fromAsync(root.sub(name).entries(), ([key, row]) => [key, row]);
+  return migrated;
 }

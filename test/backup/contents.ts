@@ -3,7 +3,7 @@
  */
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { BackupHead, BackupItem, BackupShare } from '../../src/backup/contents.ts';
-import type { BackupSource } from '../../src/backup/format-v2.ts';
+import type { FileSource } from '../../src/backup/file-io.ts';
 import type { ClusterId, KeyId, SessionId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { peerIdOf } from '../../src/storage/identity.ts';
@@ -74,7 +74,7 @@ export const fileOf = (
 ): Promise<Uint8Array> => encryptBackup(head(), values, words, version);
 
 /** Streams a file in parts whose size is not aligned with any chunk boundary. */
-export const sourceOf = (file: Uint8Array, size = 100_003): BackupSource =>
+export const sourceOf = (file: Uint8Array, size = 100_003): FileSource =>
   async function* () {
     for (let at = 0; at < file.length; at += size) yield file.subarray(at, at + size);
   };

@@ -1,5 +1,6 @@
 /** The identity, TLS key, recovery list and tokens survive a host seal and a backup. */
 
+import { backupWarnings, hostStateOfBackup } from '../../src/backup/legacy/restore.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +13,6 @@ import {
   decodeHostState,
   type HostState,
   HostStateReader,
-  hostStateOfBackup,
   restoreHostState,
   restoreWarnings,
 } from '../../src/backup/host-state.ts';
@@ -173,8 +173,8 @@ it('rejects a host seal with a malformed identity or token', async () => {
 });
 
 it('says what an old backup lacks', async () => {
-  const state = await hostStateOfBackup({ head: head(), items: () => stream(items()) });
-  expect(restoreWarnings(state, config).join()).toMatch(/tokens are lost.*TLS key/);
+  const warnings = await backupWarnings({ head: head(), items: () => stream(items()) }, config);
+  expect(warnings.join()).toMatch(/tokens are lost.*TLS key/);
 });
 
 it('saves the access list', async () => {

@@ -1,8 +1,8 @@
 /** Tests that retained shares and their states go through a backup and a restore. */
 
 import { expect, it, onTestFinished } from 'vitest';
+import { fillStore } from '../../src/backup/legacy/restore.ts';
 import { readBackupKeys } from '../../src/backup/read-keys.ts';
-import { fillStore } from '../../src/backup/restore.ts';
 import { receiptsRpc } from '../../src/mpc/redundancy/receipt.ts';
 import { forever } from '../mpc/service/cluster.ts';
 import { entryAt, KeyFixture, key } from '../mpc/service/key-fixture.ts';

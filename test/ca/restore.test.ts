@@ -1,6 +1,6 @@
 /** Managed CAs in backups and snapshots, and the hosts that join after a restore. */
 import { describe, expect, it } from 'vitest';
-import { decryptBackup } from '../../src/backup/file.ts';
+import { decryptBackup } from '../../src/backup/legacy/file.ts';
 import { CaImporter, caEntries, caPart } from '../../src/backup/snapshot/authorities.ts';
 import type { Entry } from '../../src/backup/snapshot/format.ts';
 import { caFingerprint } from '../../src/backup/snapshot/schedule-triggers.ts';

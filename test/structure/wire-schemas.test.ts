@@ -41,10 +41,10 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   'is a backup: a host that skipped a part of it would lose that part': [
     'src/backup/abstention.ts',
     'src/backup/contents.ts',
-    'src/backup/format-v1.ts',
-    'src/backup/format-v2.ts',
+    'src/backup/legacy/format-v1.ts',
+    'src/backup/legacy/format-v2.ts',
     'src/backup/host-state.ts',
-    'src/backup/key.ts',
+    'src/backup/legacy/key.ts',
     'src/backup/snapshot/files.ts itemSchema',
   ],
   'comes from an ACME client': [

@@ -4,8 +4,7 @@
  */
 
 import type { DecryptedBackup } from '../../backup/contents.ts';
-import type { BackupSource } from '../../backup/format-v2.ts';
-import type { Config } from '../../config/config.ts';
+import type { FileSource } from '../../backup/file-io.ts';
 import { prepareDataDir } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
@@ -28,32 +27,29 @@ const wipe = (passphrases: readonly Uint8Array[]): void => {
 };
 
 /** Decrypts a backup. Throws the errors of `readPassphrase` and `decryptBackup`. */
-async function open(source: BackupSource, passphraseFile: string): Promise<DecryptedBackup> {
+async function open(source: FileSource, passphraseFile: string): Promise<DecryptedBackup> {
   const [{ decryptBackup }, { readPassphrase }] = await Promise.all([
-    import('../../backup/file.ts'),
+    import('../../backup/legacy/file.ts'),
     import('../../mpc/keys/keyfile.ts'),
   ]);
   const passphrases = await readPassphrase(passphraseFile);
   return decryptBackup(source, passphrases).finally(() => wipe(passphrases));
 }
 
-async function clientWarnings(opened: DecryptedBackup, config: Config): Promise<readonly string[]> {
-  const { hostStateOfBackup, restoreWarnings, wipeHostState } = await import(
-    '../../backup/host-state.ts'
-  );
-  const state = await hostStateOfBackup(opened);
-  wipeHostState(state);
-  return restoreWarnings(state, config);
-}
-
 async function restore(context: Context, file: string, options: Options): Promise<void> {
-  const [{ summaryOf }, { checkReadable, heldFile }, { foreignData, restoreBackup }, system] =
-    await Promise.all([
-      import('../../backup/contents.ts'),
-      import('../../backup/file-io.ts'),
-      import('../../backup/restore.ts'),
-      import('../../system/system.ts'),
-    ]);
+  const [
+    { summaryOf },
+    { checkReadable, heldFile },
+    { foreignData },
+    { backupWarnings, restoreBackup },
+    system,
+  ] = await Promise.all([
+    import('../../backup/contents.ts'),
+    import('../../backup/file-io.ts'),
+    import('../../backup/restore.ts'),
+    import('../../backup/legacy/restore.ts'),
+    import('../../system/system.ts'),
+  ]);
   const { config, becomeOwner } = await restoreTarget(
     context,
     'restore FILE --passphrase-file FILE',
@@ -81,7 +77,7 @@ async function restore(context: Context, file: string, options: Options): Promis
     const warnings = [
       ...(foreign === undefined ? [] : [`the data that was moved aside belongs to ${foreign}`]),
       ...(opened.shares > 0 ? [outdated] : []),
-      ...(await clientWarnings(opened, config)),
+      ...(await backupWarnings(opened, config)),
     ];
     context.result(
       { ...summary, replaced: movedTo ?? null, warnings },

@@ -4,9 +4,9 @@
  */
 
 import type { DecryptedBackup } from '../../backup/contents.ts';
-import { decryptBackup } from '../../backup/file.ts';
-import { backupVersion, checkReadable, fileSource } from '../../backup/file-io.ts';
-import { notABackup } from '../../backup/key.ts';
+import { checkReadable, fileSource } from '../../backup/file-io.ts';
+import { backupVersion, decryptBackup } from '../../backup/legacy/file.ts';
+import { notABackup } from '../../backup/legacy/key.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { readPassphrase } from '../../mpc/keys/keyfile.ts';

@@ -2,7 +2,7 @@
  * The output of an offline command. It is a secret, and never replaces a file that holds shares.
  * @module
  */
-import { backupVersion } from '../../backup/file-io.ts';
+import { backupVersion } from '../../backup/legacy/file.ts';
 import type { Context } from '../terminal/context.ts';
 import { failure } from '../terminal/output-file.ts';
 import { type Output, prepareOutput, refuseOverwrite, tryStat } from '../terminal/stream-files.ts';

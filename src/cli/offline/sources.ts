@@ -6,7 +6,8 @@
 
 import type { DecryptedBackup } from '../../backup/contents.ts';
 import { checkReadable, fileSource } from '../../backup/file-io.ts';
-import { readBackupKeys, readHostNames, readSealSets } from '../../backup/read-keys.ts';
+import { readHostNames, readSealSets } from '../../backup/legacy/tables.ts';
+import { readBackupKeys } from '../../backup/read-keys.ts';
 import type { SnapshotKey } from '../../backup/snapshot/contents.ts';
 import { ArchiveReader } from '../../backup/snapshot/format.ts';
 import { openSnapshot, recipientsOf, wrongRecoveryKey } from '../../backup/snapshot/read.ts';

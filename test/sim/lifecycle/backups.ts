@@ -4,8 +4,8 @@
  */
 
 import type { BackupHead, BackupItem } from '../../../src/backup/contents.ts';
+import { fillStore } from '../../../src/backup/legacy/restore.ts';
 import { readBackupKeys } from '../../../src/backup/read-keys.ts';
-import { fillStore } from '../../../src/backup/restore.ts';
 import type { RecoverKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { backupItems } from '../../support/backups.ts';
 import { testRandom } from '../../support/world.ts';

@@ -1,11 +1,14 @@
 /**
- * Decrypts backup files in either format version. Version 1 is a single encrypted value of limited
- * size. Version 2 is a stream of any size.
+ * Decrypts the host backups of releases 0.1 to 0.7. Format version 1 is a single encrypted value of
+ * limited size. Version 2 is a stream of any size.
  * @module
  */
-import type { DecryptedBackup } from './contents.ts';
+
+import { equalBytes } from '../../base/bytes.ts';
+import type { DecryptedBackup } from '../contents.ts';
+import { type FileSource, fileSource } from '../file-io.ts';
 import { decryptV1, MAX_V1_FILE_BYTES } from './format-v1.ts';
-import { type BackupSource, decryptV2 } from './format-v2.ts';
+import { decryptV2 } from './format-v2.ts';
 import { notABackup } from './key.ts';
 
 /**
@@ -16,7 +19,7 @@ import { notABackup } from './key.ts';
  * WRONG_PASSPHRASE, which cannot be told apart from tampering with the start of the file.
  */
 export async function decryptBackup(
-  source: BackupSource,
+  source: FileSource,
   passphrases: readonly Uint8Array[],
 ): Promise<DecryptedBackup> {
   // Version 1 is a DAG-CBOR map, which never starts with a zero byte. Version 2 always does,
@@ -33,7 +36,24 @@ export async function decryptBackup(
   return decryptV1(new Uint8Array(Buffer.concat(parts)), passphrases);
 }
 
-async function firstByte(source: BackupSource): Promise<number | undefined> {
+async function firstByte(source: FileSource): Promise<number | undefined> {
   for await (const part of source()) if (part.length > 0) return part[0];
   return undefined;
+}
+
+/** The CBOR with which each format version starts: a map with the fields `v` and `kdf`. */
+const HEADERS = [
+  { version: 1, offset: 0, bytes: Buffer.from('\xa4av\x01ckdf', 'latin1') },
+  { version: 2, offset: 2, bytes: Buffer.from('\xa3av\x02ckdf', 'latin1') },
+] as const;
+
+/** Identifies a regular file by its first bytes. @throws file system errors. */
+export async function backupVersion(file: string): Promise<1 | 2 | 'empty' | 'unknown'> {
+  for await (const start of fileSource(file)()) {
+    const header = HEADERS.find(({ offset, bytes }) =>
+      equalBytes(bytes, start.subarray(offset, offset + bytes.length)),
+    );
+    return header?.version ?? 'unknown';
+  }
+  return 'empty';
 }

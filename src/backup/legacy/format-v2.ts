@@ -13,11 +13,11 @@
  * share. Lengths are big-endian.
  * @module
  */
+
 import { z } from 'zod';
-import { decode } from '../base/codec.ts';
-import { BzzzError } from '../base/errors.ts';
-import { wipe } from '../mpc/keys/sharefile.ts';
-import { decryptChunks } from './chunks.ts';
+import { decode } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { wipe } from '../../mpc/keys/sharefile.ts';
 import {
   type BackupHead,
   type BackupItem,
@@ -30,7 +30,9 @@ import {
   tableName,
   unsupportedVersion,
   wipeItem,
-} from './contents.ts';
+} from '../contents.ts';
+import type { FileSource } from '../file-io.ts';
+import { decryptChunks } from './chunks.ts';
 import { deriveBackupKey, kdfSchema, MAGIC, notABackup, wrongPassphrase } from './key.ts';
 
 const VERSION = 2;
@@ -51,16 +53,13 @@ const itemSchema = z.union([
   z.strictObject({ share: shareSchema }),
 ]);
 
-/** Streams a file. Each call starts from the beginning. The parts may share one buffer. */
-export type BackupSource = () => AsyncIterable<Uint8Array>;
-
 /**
  * Decrypts the whole file once, so that corruption near the end is found before a restore starts.
  * Tries each passphrase in turn.
  * @throws BAD_MESSAGE, WRONG_PASSPHRASE.
  */
 export async function decryptV2(
-  source: BackupSource,
+  source: FileSource,
   passphrases: readonly Uint8Array[],
 ): Promise<DecryptedBackup> {
   const { header, length } = await readHeader(source);
@@ -79,7 +78,7 @@ export async function decryptV2(
   throw wrongPassphrase();
 }
 
-async function readHeader(source: BackupSource): Promise<{ header: Uint8Array; length: number }> {
+async function readHeader(source: FileSource): Promise<{ header: Uint8Array; length: number }> {
   let prefix = new Uint8Array(0);
   for await (const part of source()) {
     prefix = new Uint8Array(Buffer.concat([prefix, part]));

@@ -6,10 +6,10 @@
 
 import type { KeyObject } from 'node:crypto';
 import { z } from 'zod';
-import { field } from '../base/codec.ts';
-import { BzzzError } from '../base/errors.ts';
-import { deriveKek, KDF, type KdfParameters } from '../mpc/keys/kdf.ts';
-import { takeKey } from '../mpc/keys/sharefile.ts';
+import { field } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { deriveKek, KDF, type KdfParameters } from '../../mpc/keys/kdf.ts';
+import { takeKey } from '../../mpc/keys/sharefile.ts';
 
 export const MAGIC = 'bzzz backup';
 

@@ -9,10 +9,10 @@
  * @module
  */
 import { z } from 'zod';
-import { decode, encode, field } from '../base/codec.ts';
-import { LIMITS } from '../base/limits.ts';
-import type { KdfParameters } from '../mpc/keys/kdf.ts';
-import { decrypt, wipe } from '../mpc/keys/sharefile.ts';
+import { decode, encode, field } from '../../base/codec.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { KdfParameters } from '../../mpc/keys/kdf.ts';
+import { decrypt, wipe } from '../../mpc/keys/sharefile.ts';
 import {
   type DecryptedBackup,
   decodePart,
@@ -20,7 +20,7 @@ import {
   rowSchema,
   shareSchema,
   tableName,
-} from './contents.ts';
+} from '../contents.ts';
 import { deriveBackupKey, kdfSchema, MAGIC, notABackup, wrongPassphrase } from './key.ts';
 
 const VERSION = 1;

@@ -13,8 +13,8 @@
  * @module
  */
 import { createDecipheriv, type KeyObject } from 'node:crypto';
-import { BzzzError } from '../base/errors.ts';
-import { wipe } from '../mpc/keys/sharefile.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { wipe } from '../../mpc/keys/sharefile.ts';
 import { wrongPassphrase } from './key.ts';
 
 /** Plaintext size of every chunk except the last. */
