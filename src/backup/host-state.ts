@@ -37,8 +37,10 @@ import {
   readHostKey,
 } from '../storage/host-keys.ts';
 import { peerIdOf } from '../storage/identity.ts';
+import { DATA_FORMAT } from '../storage/migrations/table.ts';
 import type { ListSource } from './access-lists.ts';
 import { headFields, rowSchema } from './contents.ts';
+import { migratedRows } from './scratch-store.ts';
 
 const NO_DATA = new Uint8Array(0);
 
@@ -53,6 +55,8 @@ export const listenerSchema = z.object({
 const signedList: z.ZodType<Uint8Array> = field.bytesUpTo(ACCESS_LIMITS.signedListBytes);
 const stateSchema = z.object({
   v: z.literal(1),
+  /** The data format of the rows. Without it, they may have any format. */
+  dataFormat: field.uint.exactOptional(),
   identity: headFields.identity,
   ...listenerSchema.shape,
   recoveryList: z.array(rowSchema),
@@ -69,7 +73,7 @@ type Row = z.infer<typeof rowSchema>;
 type ListenerConfig = Pick<Config, 'httpListen' | 'httpNames' | 'httpCertificate'>;
 
 /** The owner wipes it with {@link wipeHostState}. */
-export interface HostState extends Readonly<Omit<z.infer<typeof stateSchema>, 'v'>> {
+export interface HostState extends Readonly<Omit<z.infer<typeof stateSchema>, 'v' | 'dataFormat'>> {
   /** Derived from `identity`. */
   readonly peerId: PeerId;
   /** Set for a backup with access lists. They are among its rows, and `accessList` is absent. */
@@ -136,7 +140,15 @@ export class HostStateReader {
     const access = current && { accessList: encodeSignedList(current) };
     const rosterAnchor = this.#deps.rosterAnchor();
     const anchor = rosterAnchor && { rosterAnchor };
-    const state = { v: 1, identity, ...listener, recoveryList, ...access, ...anchor };
+    const state = {
+      v: 1,
+      dataFormat: DATA_FORMAT,
+      identity,
+      ...listener,
+      recoveryList,
+      ...access,
+      ...anchor,
+    };
     const bare = encode({ ...state, tokens: [], omittedTokens: 0 });
     // The array's length and the count each take up to four more bytes.
     let room = LIMITS.hostStateBytes - bare.length - 8;
@@ -194,10 +206,19 @@ function parseIdentity(identity: Uint8Array): Ed25519PrivateKey {
 
 /**
  * Decodes the plaintext of a host seal. Anyone can create a seal, so the caller must authenticate it.
- * @throws BAD_MESSAGE.
+ * @throws BAD_MESSAGE, SCHEMA_TOO_NEW.
  */
-export function decodeHostState(bytes: Uint8Array): HostState {
-  const { v: _, ...state } = decode('host seal', stateSchema, bytes, LIMITS.hostStateBytes);
+export async function decodeHostState(bytes: Uint8Array): Promise<HostState> {
+  const {
+    v: _,
+    dataFormat,
+    ...saved
+  } = decode('host seal', stateSchema, bytes, LIMITS.hostStateBytes);
+  const rows = await migratedRows(
+    { [RECOVERY_TABLE]: saved.recoveryList, [SUSPENDED_TOKENS]: saved.tokens },
+    dataFormat,
+  );
+  const state = { ...saved, recoveryList: rows[RECOVERY_TABLE], tokens: rows[SUSPENDED_TOKENS] };
   // A malformed token would keep the restored daemon from starting.
   for (const [, token] of state.tokens) decodeToken(token);
   return { ...state, peerId: peerIdOf(parseIdentity(state.identity)) };
@@ -205,12 +226,12 @@ export function decodeHostState(bytes: Uint8Array): HostState {
 
 /**
  * Decrypts a host seal. Like {@link decodeHostState}, it does not authenticate the result.
- * @throws NOT_DECRYPTABLE, BAD_MESSAGE.
+ * @throws NOT_DECRYPTABLE, BAD_MESSAGE, SCHEMA_TOO_NEW.
  */
 export async function openHostState(key: RecoveryKey, seal: Uint8Array): Promise<HostState> {
   const plaintext = await ageSealer.open(key, seal);
   try {
-    return decodeHostState(plaintext);
+    return await decodeHostState(plaintext);
   } finally {
     wipe(plaintext);
   }

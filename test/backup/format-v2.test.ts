@@ -1,7 +1,7 @@
 /** Tests backup format version 2, in which each encrypted chunk is bound to its position. */
 import { describe, expect, it } from 'vitest';
-import { rechunk } from '../../src/backup/legacy/chunks.ts';
 import type { BackupItem } from '../../src/backup/contents.ts';
+import { rechunk } from '../../src/backup/legacy/chunks.ts';
 import { decryptBackup } from '../../src/backup/legacy/file.ts';
 import { equalSecrets } from '../support/secret.ts';
 import { all, fileOf, head, items, passphrase, sourceOf, stream } from './contents.ts';

@@ -1,9 +1,9 @@
 /** The identity, TLS key, recovery list and tokens survive a host seal and a backup. */
 
-import { backupWarnings, hostStateOfBackup } from '../../src/backup/legacy/restore.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { decode } from '@ipld/dag-cbor';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { encodeSignedList } from '../../src/access/list.ts';
 import { loadTlsIdentity } from '../../src/auth/listener/tls-identity.ts';
@@ -16,6 +16,7 @@ import {
   restoreHostState,
   restoreWarnings,
 } from '../../src/backup/host-state.ts';
+import { backupWarnings, hostStateOfBackup } from '../../src/backup/legacy/restore.ts';
 import { encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
@@ -24,6 +25,7 @@ import { RECOVERY_TABLE } from '../../src/mpc/protection/protection.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
 import { readHostKey } from '../../src/storage/host-keys.ts';
 import { loadPeerId } from '../../src/storage/identity.ts';
+import { DATA_FORMAT } from '../../src/storage/migrations/table.ts';
 import { keySource } from '../../src/storage/shares.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
 import { admin, CLUSTER, firstList } from '../access/support.ts';
@@ -168,8 +170,23 @@ it('restores the recovery list', async () => {
 it('rejects a host seal with a malformed identity or token', async () => {
   const state = { v: 1, ...(await sealed()) };
   const junk = Uint8Array.of(1);
-  expect(() => decodeHostState(encode({ ...state, identity: junk }))).toThrow('Ed25519');
-  expect(() => decodeHostState(encode({ ...state, tokens: [['a', junk]] }))).toThrow('token');
+  await expect(decodeHostState(encode({ ...state, identity: junk }))).rejects.toThrow('Ed25519');
+  await expect(decodeHostState(encode({ ...state, tokens: [['a', junk]] }))).rejects.toThrow(
+    'token',
+  );
+});
+
+it('migrates the rows of a host seal without a data format, and refuses a newer format', async () => {
+  await host.create('vault', [DECRYPT]);
+  const { dataFormat, ...state } = decode<HostState & { dataFormat: number }>(
+    await host.reader.encoded(),
+  );
+  expect(dataFormat).toBe(DATA_FORMAT);
+  const may = [{ ...DECRYPT, key: '0'.repeat(64), name: '*' }];
+  const tokens = state.tokens.map(([id, row]) => [id, encode({ ...decode<object>(row), may })]);
+  const old = await decodeHostState(encode({ ...state, tokens }));
+  expect(decode(old.tokens[0]![1])).toMatchObject({ may: [{ scope: 'decrypt', key: null }] });
+  await expect(decodeHostState(encode({ ...state, dataFormat: 99 }))).rejects.toThrow('format 99');
 });
 
 it('says what an old backup lacks', async () => {

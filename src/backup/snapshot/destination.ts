@@ -15,12 +15,12 @@ export const ACCEPT_FILE = 'use-this-disk';
 
 /**
  * Call it only if the last snapshot is not in `dir`.
- * @param usual the location at the last snapshot. Release 0.5 did not record it.
+ * @param usual the location at the last snapshot.
  * @returns undefined if snapshots may be saved there.
  */
 export async function wrongDestination(
   dir: string,
-  usual: Location | undefined,
+  usual: Location,
   now: Location,
 ): Promise<Advice | undefined> {
   const files = await readdir(dir).catch(ignoreMissing);
@@ -36,20 +36,20 @@ export async function wrongDestination(
 function difference(
   dir: string,
   files: readonly string[] | undefined,
-  usual: Location | undefined,
+  usual: Location,
   now: Location,
 ): string | undefined {
-  if (usual !== undefined && usual.mountPoint !== now.mountPoint) {
+  if (usual.mountPoint !== now.mountPoint) {
     return isWithin(now.mountPoint, usual.mountPoint)
       ? `the disk for ${dir} is not mounted at ${usual.mountPoint}`
       : undefined;
   }
   // A container's volume stays a mount point, but shows the empty directory below the host's mount
   // point. That lies deeper in the system disk than the usual directory does in the backup disk.
-  if (usual !== undefined && depthOf(now) <= depthOf(usual)) return undefined;
+  if (depthOf(now) <= depthOf(usual)) return undefined;
   if (files === undefined) return `${dir} no longer exists, so its disk may not be mounted`;
   // Disks that are used in rotation have older snapshots.
-  if (usual === undefined || files.some((name) => name.endsWith('.snap'))) return undefined;
+  if (files.some((name) => name.endsWith('.snap'))) return undefined;
   return `${dir} was replaced by a directory without snapshots, so its disk may not be mounted`;
 }
 

@@ -138,7 +138,7 @@ class FileExport {
       n += Math.max(1, batch.length);
       await nextTurn();
     }
-    // Content without a version was announced, or stored by the first release.
+    // Content can exist without a version, for example if it was announced.
     for await (const bytes of contentRecords()) {
       const pin = contentPin(bytes);
       if (purges.isRevoked(pin)) continue;

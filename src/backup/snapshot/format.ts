@@ -20,6 +20,7 @@ import { assert, BzzzError, errorText, isBadMessage } from '../../base/errors.ts
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 import { limitText } from '../../base/size-text.ts';
+import { requireKnownFormat } from '../../storage/migrations/migrate.ts';
 import { filesSummarySchema, isBlockName } from './files.ts';
 
 /** Version 2 adds managed CAs. A snapshot without them has version 1. */
@@ -47,6 +48,8 @@ const headSchema = wireObject({
   clusterName: field.text(LIMITS.nameBytes),
   savedBy: field.peerId,
   createdAtMs: field.uint.max(LAST_INSTANT_MS),
+  /** The data format of the rows. Without it, they may have any format. */
+  dataFormat: field.uint.exactOptional(),
 });
 const sentences = z.array(z.string()).readonly();
 const outcomeSchema = wireObject({
@@ -182,14 +185,17 @@ export class ArchiveReader implements AsyncDisposable {
     }
     const entry = await this.#next();
     const { version } = this.#parse(entry, wireObject({ version: z.int().min(1) }));
+    const hint = 'use the version of bzzz that saved it';
     if (version > VERSION) {
       throw new BzzzError('SCHEMA_TOO_NEW', `snapshot ${this.#file} has an unknown format`, {
         why: `its format version is ${version}, so it is from a newer release or was modified`,
-        hint: 'use the version of bzzz that saved it',
+        hint,
       });
     }
-    this.#head = this.#parse(entry, headSchema);
-    return this.#head;
+    const head = this.#parse(entry, headSchema);
+    requireKnownFormat(head.dataFormat ?? 1, `snapshot ${this.#file}`, hint);
+    this.#head = head;
+    return head;
   }
 
   /**

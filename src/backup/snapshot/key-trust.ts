@@ -43,7 +43,7 @@ export function hasSignedRules({ entry, sets }: SnapshotKey, deps: HistoryDeps):
   const { state } = entry;
   return verifies(() => {
     if (leadsTo(initialHistory(state), state, deps)) return true;
-    // The first release reshared without a signed change, so only receipts can anchor such a key.
+    // A history may have a reshare without a signed change. Only receipts can anchor such a key.
     // During a change, they name different configurations.
     const past = lineage(state);
     const isAnchor = (hash: string): boolean =>
@@ -54,7 +54,7 @@ export function hasSignedRules({ entry, sets }: SnapshotKey, deps: HistoryDeps):
   });
 }
 
-/** Whether a threshold of holders retired the key. One host can sign a statement of release 0.1. */
+/** Whether a threshold of holders retired the key. A retirement may have only one signer. */
 export const hasSignedRetirement = (saved: SnapshotKey, deps: HistoryDeps): boolean =>
   saved.entry.state.retired !== undefined && hasSignedRules(saved, deps);
 

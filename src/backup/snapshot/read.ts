@@ -21,7 +21,7 @@ import { loadRoster } from '../../roster/store.ts';
 import { SAVED_LISTS } from '../access-lists.ts';
 import { rowSchema } from '../contents.ts';
 import { fileSource } from '../file-io.ts';
-import { scratchStore } from '../scratch-store.ts';
+import { migratedRows, scratchStore } from '../scratch-store.ts';
 import { caPart } from './authorities.ts';
 import {
   type CheckedHostSeal,
@@ -234,7 +234,8 @@ async function parse(
 > {
   const rowsOf = (table: string): KeyValueRow[] =>
     entries.takeNumbered(`${table}/`).map((row) => decode(table, rowSchema, row, row.length));
-  const rows = { roster: rowsOf('roster'), network: rowsOf('network') };
+  const saved = { roster: rowsOf('roster'), network: rowsOf('network') };
+  const rows = await migratedRows(saved, head.dataFormat);
   const { chain } = await loadRoster(scratchStore(new Map(rows.roster)), {});
   const { genesis, view } = chain;
   const { clusterId, clusterName, savedBy } = head;

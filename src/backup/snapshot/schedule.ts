@@ -87,10 +87,9 @@ const rowSchema = z.object({
       dir: z.string(),
       state: z.string(),
       uncovered: z.string(),
-      /** The size of its file. Release 0.4 did not record it. */
-      bytes: field.uint.optional(),
-      /** Release 0.5 did not record it. */
-      location: z.object({ mountPoint: z.string(), root: z.string() }).optional(),
+      /** The size of its file. */
+      bytes: field.uint,
+      location: z.object({ mountPoint: z.string(), root: z.string() }),
     })
     .nullable(),
 });
@@ -199,7 +198,7 @@ export class SnapshotSchedule {
         this.#mountPoint = location.mountPoint;
         if (
           isIntact &&
-          (usual?.mountPoint !== location.mountPoint || usual.root !== location.root)
+          (usual.mountPoint !== location.mountPoint || usual.root !== location.root)
         ) {
           row = { ...row, last: { ...row.last, location } };
           await this.#store(row);
@@ -229,7 +228,7 @@ export class SnapshotSchedule {
   async #isIntact(dir: string, { names, last }: Row, signal: AbortSignal): Promise<boolean> {
     const name = last && names.findLast((one) => one.includes(`-${timeOf(last.atMs)}-`));
     const file = name ? await stat(join(dir, name)).catch(ignoreMissing) : undefined;
-    if (!name || file === undefined || file.size !== (last?.bytes ?? file.size)) return false;
+    if (!name || file === undefined || file.size !== last?.bytes) return false;
     if (this.#verified !== name && (await this.#deps.isIntact(join(dir, name), signal)))
       this.#verified = name;
     return this.#verified === name;

@@ -15,6 +15,7 @@ import type { SnapshotFacts } from '../../mpc/redundancy/types.ts';
 import type { Party } from '../../mpc/service/party.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
+import { DATA_FORMAT } from '../../storage/migrations/table.ts';
 import { type ListSource, recentLists } from '../access-lists.ts';
 import { scratchStore } from '../scratch-store.ts';
 import { caEntries } from './authorities.ts';
@@ -142,6 +143,7 @@ export class SnapshotMaker {
       clusterId,
       clusterName,
       savedBy: signer.peerId,
+      dataFormat: DATA_FORMAT,
       createdAtMs,
     });
     const pack = (entries: readonly Entry[]): Uint8Array =>

@@ -1,4 +1,5 @@
 /** Automatic snapshots and their retention, in virtual time and a real directory. */
+
 import {
   existsSync,
   mkdirSync,
@@ -14,6 +15,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { decode, encode } from '@ipld/dag-cbor';
 import { expect, it, onTestFinished } from 'vitest';
+import { migratedRows } from '../../../src/backup/scratch-store.ts';
 import { NOTHING_RESTORABLE } from '../../../src/backup/snapshot/restorable.ts';
 import { limitSize } from '../../../src/backup/snapshot/save.ts';
 import { SnapshotSchedule } from '../../../src/backup/snapshot/schedule.ts';
@@ -226,16 +228,24 @@ it('notices an unmount within a minute while nothing changes', async () => {
   expect(host.schedule.failure?.text).toContain('is not mounted at /mnt');
 });
 
-it('learns the disk of a snapshot that release 0.5 saved', async () => {
+it('saves a new snapshot to learn its disk if the record is from release 0.5', async () => {
   const host = await started();
   const row = decode<{ last: { location?: Location } }>((await host.kv.get('snapshot-schedule'))!);
   delete row.last.location;
-  await host.kv.put('snapshot-schedule', encode(row), { sync: true });
+  const { node } = await migratedRows({
+    node: [
+      ['backup', encode({ v: 1 })],
+      ['snapshot-schedule', encode(row)],
+    ],
+  });
+  const migrated = new Map(node);
+  expect(migrated.has('backup')).toBe(false);
+  await host.kv.put('snapshot-schedule', migrated.get('snapshot-schedule')!, { sync: true });
   host.location = DISK;
-  await (await host.restart()).run(MINUTE);
-  rmSync(join(host.dir, readdirSync(host.dir)[0]!));
+  expect(await (await host.restart()).run(MINUTE)).toBe(2);
+  for (const name of readdirSync(host.dir)) rmSync(join(host.dir, name));
   host.location = SYSTEM_DISK;
-  expect(await (await host.restart()).run(MINUTE)).toBe(1);
+  expect(await (await host.restart()).run(MINUTE)).toBe(2);
 });
 
 it('sets no timer until a directory is configured', async () => {

@@ -66,7 +66,7 @@ const manifest = (await unpackTar(new Uint8Array(original))).at(-2);
 const outcome = JSON.parse(new TextDecoder().decode(manifest?.data));
 const hostSeal = snapshot.hostSeals.get(head.savedBy);
 assert(hostSeal !== undefined, 'n1 has a host seal');
-const { identity } = decodeHostState(
+const { identity } = await decodeHostState(
   await ageSealer.open(RecoveryKey.parse(readFileSync(at('n1.key'), 'utf8')), hostSeal.seal),
 );
 const saver = createSigner(privateKeyFromProtobuf(identity) as Ed25519PrivateKey);
@@ -88,6 +88,13 @@ function keyOf(name: string): KeyInfo {
 describe('the stored snapshot', () => {
   it('is reproduced byte for byte from its entries', () => {
     expect(signed(entries).equals(original)).toBe(true);
+  });
+
+  it('is refused if its rows have a newer data format', async () => {
+    const start = new ArchiveWriter({ ...head, dataFormat: 99 }).start();
+    await expect(new ArchiveReader(Readable.from([start]), 'new.snap').head()).rejects.toThrow(
+      'snapshot new.snap uses unsupported data format 99',
+    );
   });
 
   it.skipIf(lacks('age') || lacks('tar'))('can be read with tar and age', () => {
