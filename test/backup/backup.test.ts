@@ -197,7 +197,7 @@ describe('restoring a data directory', () => {
     expect(await codeOf(restore())).toBe('ALREADY_INITIALISED');
     const { paths, aside } = await restore(true);
     expect(aside).toBe(join(dir, 'replaced-1'));
-    const moved = ['db', 'genesis.cbor', 'identity.key', 'share.key'];
+    const moved = ['db', 'format', 'genesis.cbor', 'identity.key', 'share.key'];
     expect((await readdir(join(dir, 'replaced-1'))).sort()).toEqual(moved);
     const running = await openStore(paths.db, 'existing');
     expect(await codeOf(restore(true))).toBe('STORE_LOCKED');

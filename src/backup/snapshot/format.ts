@@ -125,7 +125,7 @@ export class ArchiveWriter {
     if (this.#metadataBytes > METADATA_BYTES) {
       throw new BzzzError('TOO_LARGE', 'the keys and the roster are too large for a snapshot', {
         why: `the limit is ${limitText(METADATA_BYTES)}`,
-        hint: 'back up each host with `bzzz backup`, which has no size limit',
+        hint: 'delete the retired keys that you no longer need with `bzzz key forget NAME` on every host',
       });
     }
     const header = headerOf(name, bytes.length, Math.floor(this.#head.createdAtMs / 1_000));

@@ -117,9 +117,10 @@ const backupsEnded = (): BzzzError =>
 
 export function addBackupVerify(program: Command, act: Act): void {
   const backup = program.command('backup').description('Check existing host backups');
-  // `bzzz backup FILE` must not be taken for a mistyped subcommand.
-  backup.on('command:*', () => {
-    throw backupsEnded();
+  // A file or a passphrase in place of the subcommand is a request for a new backup.
+  program.hook('preSubcommand', ({ args: [, word = 'help'] }, command) => {
+    if (command === backup && !['verify', 'help', '--help', '-h'].includes(word))
+      throw backupsEnded();
   });
   const verify = backup
     .command('verify')
