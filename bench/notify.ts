@@ -1,7 +1,7 @@
 /**
  * Measures whether a webhook slows down signing. Three daemons sign one message at a time while the
  * webhook is off, healthy, down (connection refused), slow (never responds) or failing (status 500).
- * The five cases take turns in every round. In all of them, a second key gets an approval request
+ * The five cases take turns in every round. In all of them, a second key gets a request to change it
  * every 300 ms, so the signing host sends notifications throughout.
  *
  * Each result is the median over the rounds of the latency ratio to `off`, with its 95 % confidence
@@ -46,12 +46,14 @@ const cluster = await Cluster.start(3);
 const node = cluster.founder;
 let serial = 0;
 
-/** Makes requests that need approval for one turn, and lets them expire. */
+/** Proposes key changes for one turn, and denies each. */
 async function requestApprovals(): Promise<void> {
   for (let at = 0; at < turnMs; at += REQUEST_EVERY_MS) {
-    const request = { key: 'guarded', message: `${serial++}`, encoding: 'utf8', timeoutMs: 200 };
-    const expired = node.post('/v1/sign', request).catch((thrown: unknown) => {
-      if (toBzzzError(thrown).code !== 'SESSION_EXPIRED') throw thrown;
+    const request = { limits: { perMinute: ++serial }, timeoutMs: 200 };
+    const expired = node.post('/v1/keys/guarded/rules', request).catch(async (thrown: unknown) => {
+      const { code, details } = toBzzzError(thrown);
+      if (code !== 'SESSION_EXPIRED') throw thrown;
+      await node.post(`/v1/sessions/${details.sessionId}/deny`);
     });
     await Promise.all([expired, sleep(REQUEST_EVERY_MS)]);
   }
@@ -67,7 +69,7 @@ async function attemptsSoFar(): Promise<number> {
 try {
   const key = await createKey(node, 'ed25519', 2, 3);
   const guarded = { name: 'guarded', suite: 'ed25519', threshold: 2, parties: 3 };
-  await node.post('/v1/keys', { ...guarded, policy: 'approve' });
+  await node.post('/v1/keys', guarded);
   await signMany(node, key, Number.POSITIVE_INFINITY, 1, Number(values['warm-up-ms']));
   const attempts = new Map<string, number>();
   const medians = await interleave(cases, 1 + Number(values.rounds), async (name, round) => {

@@ -212,7 +212,6 @@ const SHARED: readonly (readonly [name: string, route: string, field: string])[]
   ['Job', 'GET /v1/jobs', 'result'],
   ['Key', 'GET /v1/keys', 'result'],
   ['KeyTerms', 'GET /v1/keys', 'result.conflicts.localTerms'],
-  ['MessageFormat', 'GET /v1/sessions', 'result.approval.what.form'],
   ['Reachability', 'GET /v1/doctor', 'result.ways.there'],
   ['Replacement', 'GET /v1/replacements', 'result'],
   ['Role', 'GET /v1/peers', 'result.role'],

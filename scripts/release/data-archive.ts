@@ -42,7 +42,6 @@ const RULED_KEYS: Readonly<Record<string, string>> = {
 const KEYS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(SUITES.map((suite) => [suite, `--suite ${suite}`])),
   ...RULED_KEYS,
-  approved: '--policy approve',
 };
 
 /** The epoch is not among them, because a later version may refresh old shares. */

@@ -7,7 +7,7 @@
  */
 
 import { type AuditEvent, REQUESTED } from '../audit/row.ts';
-import { type ClientIdentity, callerOf, usersOf } from '../auth/client-identity.ts';
+import { type ClientIdentity, callerOf } from '../auth/client-identity.ts';
 import { checkOwner, checkTarget, type Grant } from '../auth/scope.ts';
 import { NO_QUERY, validate } from '../base/api-input.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
@@ -181,7 +181,6 @@ export class Api {
       target: undefined,
       grant,
       caller: callerOf(grant, request.identity),
-      users: usersOf(grant, request.identity),
     };
     if (call.body !== undefined) {
       refuseEmpty('body', value);

@@ -30,7 +30,7 @@ const LAG_MS = 100;
 const PROBE_TURNS = 3;
 /**
  * A request that runs longer than this no longer counts as running, because it is probably waiting
- * for an operator's approval or for peers.
+ * for approval or for peers.
  */
 const MAX_COUNTED_MS = 5_000;
 export const QUEUE_TIMEOUT_MS = 20_000;

@@ -189,9 +189,6 @@ export function toAuditEvent(
   if (kind === 'session.expired' && lookup(String(data.sessionId))?.isObserved) return undefined;
   const end = SESSION_OUTCOMES[kind];
   if (end !== undefined) return sessionEndEvent(end, data, lookup);
-  if (kind === 'session.approval') {
-    return approvalEvent({ keyId: lookup(String(data.sessionId))?.keyId, ...data });
-  }
   if (kind === 'approval.decided') return decisionEvent(data);
   const mapping = Object.hasOwn(AUDITED, kind) ? AUDITED[kind] : undefined;
   if (mapping === undefined) return undefined;
@@ -238,36 +235,6 @@ function sessionEndEvent(
       ...summaryOf(data),
       ...detailsOf(data, ['sessionId', 'code', 'message', 'culprits']),
       ...detailsOf(rest, [...CLIENT_DETAILS, 'meta']),
-    },
-  };
-}
-
-/** Audits the local operator's approval or denial of a request. */
-function approvalEvent(data: Data): AuditEvent | undefined {
-  const { state } = data;
-  if (state !== 'approved' && state !== 'denied') return undefined;
-  const key = textOf(data.key);
-  const peer = textOf(data.requester);
-  return {
-    actor: 'self',
-    action: `session.${state}`,
-    ...(key === undefined ? {} : { key }),
-    ...(peer === undefined ? {} : { peer }),
-    outcome: 'ok',
-    details: {
-      ...detailsOf(data, [
-        'keyId',
-        'by',
-        'requestedBy',
-        'sessionId',
-        'purpose',
-        'messageHash',
-        'hash',
-        'path',
-        'reason',
-      ]),
-      ...summaryOf(data),
-      ...detailsOf(data, ['meta']),
     },
   };
 }

@@ -38,7 +38,6 @@ const SESSION_DETAIL: ReadonlyMap<string, string> = new Map([
   ['session.deny', 'id'],
   ['session.cancel', 'id'],
   ['session.message', 'id'],
-  ['session.review', 'id'],
   ['party.faulty', 'sessionId'],
   ['party.reported', 'sessionId'],
 ]);

@@ -28,6 +28,7 @@ const ACTIONS: ReadonlyMap<string, string> = new Map([
 const RULES: ReadonlyMap<unknown, string> = new Map([
   ['age', 'refresh overdue'],
   ['caller', 'named token required'],
+  ['unconverted', 'key not converted'],
   ['ephemeral', 'too few persistent holders'],
   ['form', 'message not allowed by the signing rules'],
   ['party', 'not a holder'],

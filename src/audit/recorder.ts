@@ -28,7 +28,6 @@ import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import { CA_CONFLICTS } from '../mpc/policy/authority.ts';
-import { deniedText } from '../mpc/policy/denied-text.ts';
 import { SESSION_AUDIT_ACTIONS } from '../mpc/proposal.ts';
 import type { Entry } from '../roster/entry.ts';
 import { Allowance } from '../system/limits/allowance.ts';
@@ -62,9 +61,7 @@ export const AUDIT_ROWS = {
   bulk: 200_000,
   /** Cached signatures, which repeat an earlier result. */
   cached: 1_000,
-  /**
-   * Approvals and denials, which a signing session reports in addition to the API call's own row.
-   */
+  /** Approvals and denials, which are reported in addition to the API call's own row. */
   answers: 10_000,
   /**
    * The rows that continue a `key.contributed` row. Without a limit, a few hundred large
@@ -126,7 +123,6 @@ export const READ_ACTIONS = [
   'record.watch',
   'channel.subscribe',
   'session.message',
-  'session.review',
 ] as const;
 
 /** Events that no peer can trigger at will: changes in a share's state, and local operations. */
@@ -140,10 +136,7 @@ const LOCAL: ReadonlySet<string> = new Set([
 
 const isClient = (sender: string): boolean => /^(?:group$|token |login |page of )/.test(sender);
 
-/**
- * These events always result from an API call. The signing session may emit them later, when the
- * caller is no longer known.
- */
+/** These events result from an API call, which may have been made on another host. */
 const APPROVAL_ACTIONS: readonly string[] = ['session.approved', 'session.denied'];
 
 type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
@@ -166,8 +159,8 @@ function limitOf(event: AuditEvent, sender: string): Limit | undefined {
 /** Codes of refusals that are the requester's fault, rather than a result of this host's state. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
 
-/** An operator's denial, or a conflict with a CA's state, is no violation by the requester. */
-const BLAMELESS = [deniedText(''), ...CA_CONFLICTS.values()];
+/** A conflict with a CA's state is no violation by the requester. */
+const BLAMELESS = [...CA_CONFLICTS.values()];
 
 const isForbidden = ({ actor }: AuditEvent, { code, message }: Readonly<Record<string, unknown>>) =>
   actor !== 'self' &&

@@ -11,7 +11,6 @@ import {
   USER_HEADER,
   USER_NAME,
 } from '../base/token-text.ts';
-import { loginName } from '../system/login-name.ts';
 import { actorOf, type Grant } from './scope.ts';
 
 export interface ClientIdentity {
@@ -40,18 +39,6 @@ export function callerOf(grant: Grant, { user, isMcp }: ClientIdentity = {}): st
   if (!isLocal(grant)) return actorOf(grant);
   if (isMcp === true) return 'mcp';
   return user === undefined ? actorOf(grant) : `user ${user}`;
-}
-
-let socketOwner: { readonly name: string | undefined } | undefined;
-
-/**
- * The Unix users who may be behind a local request, and so must not approve it: the one that the
- * client named, and the owner of a private socket. No client can hide or change the latter.
- */
-export function usersOf(grant: Grant, { user }: ClientIdentity = {}): readonly string[] {
-  socketOwner ??= { name: loginName() };
-  const names = new Set([user, actorOf(grant) === 'owner' ? socketOwner.name : undefined]);
-  return [...names].filter((name): name is string => name !== undefined && USER_NAME.test(name));
 }
 
 /** The actor of an audit event, and the details that describe it further. */

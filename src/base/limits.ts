@@ -130,8 +130,6 @@ export const LIMITS = {
   ageStanzas: 512,
   /** Points in one decryption request to a holder. */
   decryptPoints: 32,
-  /** Decryptions that wait for approval on one holder, per key and requester. */
-  decryptApprovals: 16,
   /** Free text that a requester attaches to a session. */
   metaBytes: 256,
   /** The highest request rate that a key configuration can allow. */

@@ -1,6 +1,5 @@
 /**
- * Tells tokens that identify their user from those with a default name. Only the former are reliable
- * for the separation of duties (src/mpc/sessions/approver.ts). Pure.
+ * The names of host tokens. Pure.
  * @module
  */
 
@@ -13,20 +12,14 @@ const SCOPE_NAME = /^(?:read|sign|write|approve|replace|operate|write-ucxl-.*)$/
 const COUNTER = /-(?:[2-9]|[1-9]\d+)$/;
 
 /**
- * Whether the caller is a user, or a token whose name identifies a person or a program. A default name,
- * such as `read-2`, does not, because unrelated tokens on different hosts share it.
- * @param key the name of the request's key. `sign-alice` is a default name only for the key `alice`.
+ * Whether two callers are tokens of one person. Tokens are valid on one host only, so a person is
+ * recognized by the name that they share. A default name, such as `read-2`, identifies nobody.
  */
-export function isNamedToken(caller: string, key?: string): boolean {
+export function isSamePerson(caller: string, other: string): boolean {
   const [kind, name = ''] = caller.split(' ');
-  if (kind === 'login') return true;
-  const forKey = key === undefined ? [] : [`sign:${key}`, `decrypt:${key}`].map(defaultTokenName);
-  const isDefault = (base: string): boolean => SCOPE_NAME.test(base) || forKey.includes(base);
-  return kind === 'token' && !isDefault(name) && !isDefault(name.replace(COUNTER, ''));
+  const isNamed = kind === 'token' && !SCOPE_NAME.test(name.replace(COUNTER, ''));
+  return (
+    isNamed &&
+    [`token ${name}`, `user ${name}`].some((one) => one.toLowerCase() === other.toLowerCase())
+  );
 }
-
-/** Returns a warning for approvers, unless a named token made the request. */
-export const unidentifiedWarning = (caller: string | undefined, key: string): string | undefined =>
-  isNamedToken(caller ?? '', key)
-    ? undefined
-    : 'the requester is unidentified and could be one of the approvers';

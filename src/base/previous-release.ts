@@ -121,3 +121,13 @@ export function asPermanent(error: BzzzError): BzzzError {
     code === 'BUSY' && /store on this host is full|has reached its .*quota/.test(message);
   return isFull ? new BzzzError('TOO_LARGE', message, { why, hint }) : error;
 }
+
+/**
+ * For a key with the policy `approve`, a holder of 0.7 responds to a decryption with `waiting`. A
+ * requester of 0.7 sends `finished` afterwards, and expects `noted`.
+ */
+export const HOST_APPROVAL_MESSAGES = {
+  waiting: 'waiting',
+  finished: 'finished',
+  noted: 'noted',
+} as const;

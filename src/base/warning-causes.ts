@@ -146,6 +146,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'not-hardened':
     'An earlier release created the cluster without hardening it, or a roster rollback has undone the hardening. Its keys and files work, but its members cannot change.',
   'sole-endorser': 'After a roster recovery, one host can change the members alone.',
+  'key-unconverted':
+    'A key has `--policy approve` or `--named-tokens`, and refuses every request. See docs/how-to/team-approvals.md.',
   'key-holder-removed': 'A key has a holder that is no longer a member.',
   'key-refresh-due': 'The automatic refresh has missed a key.',
   'leader-refresh':

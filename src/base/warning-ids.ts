@@ -145,6 +145,7 @@ const TABLE = {
   'sole-endorser': { severity: 'warning', clusterWide: true, notify: 'each' },
 
   // The history of keys
+  'key-unconverted': { severity: 'warning', clusterWide: true, notify: 'one' },
   'key-holder-removed': { severity: 'warning', clusterWide: true, notify: 'each', joiner: '; ' },
   'key-refresh-due': { severity: 'warning', clusterWide: true, notify: 'each', joiner: '; ' },
   'leader-refresh': { severity: 'warning' },

@@ -48,7 +48,6 @@ const ROOTS: ReadonlyMap<string, (yaml: string) => boolean> = new Map([
 const GUARDS: ReadonlySet<SettingKey> = new Set([
   'policyProgram',
   'keyMaxAge',
-  'signPolicy',
   'keyPassphraseFile',
   'auditReads',
   'forbidMock',

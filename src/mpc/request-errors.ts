@@ -51,12 +51,6 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
       `run the command on a requester listed by \`bzzz key show ${key}\`, ` +
       `or replace the list with \`bzzz key rules ${key} --requester HOST,...\``,
   ],
-  [
-    'caller',
-    (key) =>
-      `log in with \`bzzz login\`, or run \`bzzz token create --name PERSON --may read,sign:${key}\` (or decrypt:${key} to decrypt), ` +
-      'and pass the token with --token-file',
-  ],
   ['user', () => 'run `bzzz whoami` to see your permissions; an administrator can change them'],
   ['user-rule', () => 'run `bzzz whoami` to see the rules that apply to you'],
   [
@@ -84,7 +78,6 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
       `use \`bzzz key reshare ${key} --threshold T --participants HOST,...\``,
   ],
   ['retired', () => 'create a new key'],
-  ['approval', () => 'contact the operators who denied the request, then try again'],
   [
     'program',
     () => 'check with the operators of those hosts which requests their policy program allows',

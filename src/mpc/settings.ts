@@ -7,7 +7,6 @@ import { defineSetting, H, M, optional, S, type ValuesOf } from '../base/setting
 import * as is from '../base/setting-values.ts';
 import { isPeerId } from '../roster/reference.ts';
 import { ROLES } from '../roster/types.ts';
-import { POLICIES, type PolicyMode } from './types.ts';
 
 export const PARTY_SETTINGS = {
   partyRole: defineSetting(
@@ -59,14 +58,6 @@ export const PARTY_SETTINGS = {
     [],
     'Peer IDs of your own hosts that left before the cluster was hardened, so that the keys that they helped to create count as genuine',
     { live: true },
-  ),
-  signPolicy: defineSetting<PolicyMode>(
-    'sessions.sign_policy',
-    'BZZZ_SIGN_POLICY',
-    is.oneOf(POLICIES),
-    'auto',
-    'Default policy for new keys: auto, or approve to require operator approval on each host',
-    { live: true, shared: true },
   ),
   policyProgram: defineSetting(
     'sessions.policy_program',

@@ -1,6 +1,6 @@
 /**
- * The pending approvals in the web UI: signing requests and key changes that wait for a decision
- * from this host's operator.
+ * The pending approvals in the web UI: the key changes that wait for this host's operator, and the
+ * parts that they share with the requests that users approve.
  * @module
  */
 
@@ -10,12 +10,10 @@ import { callerName } from '../base/caller-text.ts';
 import { counted } from '../base/counted.ts';
 import { escapeText } from '../base/escape.ts';
 import { LIMITS } from '../base/limits.ts';
-import { unidentifiedWarning } from '../base/named-token.ts';
 import type { Connector } from '../client/types.ts';
 import { Caller } from './caller.tsx';
-import { Failure, missingScope } from './cluster.tsx';
 import { Command } from './command.tsx';
-import { type DetailRows, Details } from './details.tsx';
+import { Details } from './details.tsx';
 import { KeyUsage } from './key-usage.tsx';
 import { ago, errorText, type NameLookup, type Overview, span } from './labels.ts';
 import { Text } from './text.tsx';
@@ -66,10 +64,7 @@ export function useStableRows<Question extends Pick<Approval, 'sessionId' | 'key
   }));
 }
 
-/**
- * Lists the pending approvals. Signing requests can be approved here, but key changes must be
- * approved on the host's command line.
- */
+/** Lists the pending key changes, which must be approved on the host's command line. */
 export function PendingApprovals({ questions, ...props }: Props): JSX.Element | null {
   const all = useStableRows(questions, props.announce);
   if (all.length === 0) return null;
@@ -78,7 +73,7 @@ export function PendingApprovals({ questions, ...props }: Props): JSX.Element | 
       <h2 id="questions">Pending approvals</h2>
       <ul>
         {all.map(({ question, isOver }) => {
-          // A decryption that is requested again has the same ID, but needs a new decision.
+          // A change that is proposed again has the same ID, but needs a new decision.
           const key = `${question.sessionId} ${question.since}`;
           return <Row key={key} question={question} isOver={isOver} {...props} />;
         })}
@@ -87,107 +82,37 @@ export function PendingApprovals({ questions, ...props }: Props): JSX.Element | 
   );
 }
 
-/** Explains the effect of an approval. */
-function needsText(needs: number, isSignature: boolean): string {
-  if (needs > 1) return `This request needs ${needs} more approvals, including yours.`;
-  return isSignature
-    ? 'If you approve, the message is signed immediately. If you deny, other holders may still sign it.'
-    : 'Your approval is the last one required.';
-}
-
 function Row({
   question,
   isOver,
   nameOf,
   now,
   connector,
-  announce,
 }: Omit<Props, 'questions'> & {
   readonly question: Approval;
   /** True if the request is no longer pending: it was decided here or elsewhere, or it expired. */
   readonly isOver: boolean;
 }): JSX.Element {
-  const { sessionId, key, purpose, asker, message, command, needs, since, until } = question;
-  const warning = message === null ? undefined : unidentifiedWarning(question.requestedBy, key);
-  const isDecryption = message?.form === 'decrypt';
-  const [details, setDetails] = useState<DetailRows | undefined>(question.details);
-  const [failure, setFailure] = useState<unknown>();
-  const loadDetails = (): void => {
-    setFailure(undefined);
-    connector
-      .call('GET /v1/sessions/{id}/review', { path: { id: sessionId } })
-      .then((review) => setDetails(review.details), setFailure);
-  };
-  useEffect(() => {
-    if (message !== null) loadDetails();
-  }, [sessionId]);
-  const path = { id: sessionId };
-  const send: AnswerProps['send'] = (decision, reason) =>
-    decision === 'approve'
-      ? connector.call('POST /v1/sessions/{id}/approve', { path, query: { reason, distinct: '1' } })
-      : connector.call('POST /v1/sessions/{id}/deny', { path, body: { reason } });
+  const { sessionId, key, purpose, asker, command, details, needs, since, until } = question;
   return (
     <li>
       <p>
-        <Requester label={question.requestedBy} host={nameOf(asker)} /> requests{' '}
-        {message === null ? (
-          <>
-            {purpose} for key <span class="name">{key}</span>
-          </>
-        ) : (
-          <>
-            a {isDecryption ? 'decryption' : 'signature'} with key <span class="name">{key}</span>
-            {purpose !== '' && (
-              <>
-                {' '}
-                for “<bdi>{escapeText(purpose)}</bdi>”
-              </>
-            )}
-          </>
-        )}{' '}
+        <Caller of={{ name: nameOf(asker) }} /> requests {purpose} for key{' '}
+        <span class="name">{key}</span>{' '}
         <small>
           {ago(since, now)}, expires in {span(now, until)}
         </small>
       </p>
-      {warning !== undefined && <p>Warning: {warning}.</p>}
-      {message?.text !== undefined && <p>{message.text}</p>}
-      {/* For an unparsed (`raw`) message, the text above already has the size and hash. */}
-      {message !== null && message.form !== 'raw' && !isDecryption && (
-        <p class="soft">
-          Message: {counted(message.size, 'byte')}, SHA-256 <code>{message.hash}</code>
-        </p>
-      )}
-      <Note text={question.meta} />
-      {details !== undefined && <Details rows={details} />}
-      {message === null && purpose === 'permanent retirement' && (
-        <KeyUsage connector={connector} of={{ sessionId }} />
-      )}
-      {missingScope(failure) !== undefined && <Failure error={failure} />}
-      {failure !== undefined && missingScope(failure) === undefined && !isOver && (
-        <p>
-          Cannot load the message: {errorText(failure)}{' '}
-          <button type="button" class="small" onClick={loadDetails}>
-            Retry
-          </button>
-        </p>
-      )}
-      {needs !== null && <p class="soft">{needsText(needs, message !== null)}</p>}
-      {command !== null ? (
-        <>
-          <Command text={command} />
-          <Command text={command.replace('approve', 'deny')} />
-          {isOver && <p class="soft">{NOT_PENDING}</p>}
-        </>
-      ) : (
-        <Answer
-          from={nameOf(asker)}
-          keyName={key}
-          mayApprove={details !== undefined}
-          isOver={isOver}
-          send={send}
-          announce={announce}
-        />
-      )}
+      <Details rows={details} />
+      {purpose === 'permanent retirement' && <KeyUsage connector={connector} of={{ sessionId }} />}
+      <p class="soft">
+        {needs > 1
+          ? `This request needs ${needs} more approvals, including yours.`
+          : 'Your approval is the last one required.'}
+      </p>
+      <Command text={command} />
+      <Command text={command.replace('approve', 'deny')} />
+      {isOver && <p class="soft">{NOT_PENDING}</p>}
     </li>
   );
 }

@@ -5,10 +5,6 @@
 
 import type { JSX } from 'preact';
 import type { LocalReview } from '../client/local-approvals.ts';
-import type { Routes } from '../client/types.ts';
-
-/** The daemon sends every field in full, with invisible characters escaped. */
-export type DetailRows = Routes['GET /v1/sessions/{id}/review']['result']['details'];
 
 /** Shows every row in full, so that an approver cannot miss a collapsed or scrolled-out field. */
 export function Details({ rows }: { readonly rows: LocalReview['details'] }): JSX.Element {

@@ -156,9 +156,11 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
         of={{
           Guard: key.guard && <div class="sentence">{guardText(key.guard)}</div>,
           Approval:
-            policy === 'approve' || key.guard?.approvals
-              ? 'Required for each request'
-              : 'Not required',
+            policy === 'approve'
+              ? 'By hosts, so the key must be converted before it can be used'
+              : key.guard?.approvals
+                ? 'Required for each request'
+                : 'Not required',
           Requesters: hosts.length > 0 ? hosts : 'None',
           Clients: limits.namedTokens ? 'Only named tokens' : undefined,
           'May sign':

@@ -63,7 +63,7 @@ function LoginForm({
         <h1 class="brand">bzzz</h1>
         <label for="token">
           Enter an API token. To create a token, run{' '}
-          <code>bzzz token create --name NAME --may read,approve</code> on this host.
+          <code>bzzz token create --name NAME --may read</code> on this host.
         </label>
         <input id="token" name="token" type="password" autocomplete="off" required />
         {fault !== '' && (

@@ -1,6 +1,6 @@
 /**
  * The API schema of the cluster overview, which the web UI and `bzzz top` display. In its JSON,
- * `questions` are the requests that await an operator's approval, and `asker` is the requester.
+ * `questions` are the key changes that await the operator's approval, and `asker` is the proposer.
  * @module
  */
 import { z } from 'zod';
@@ -8,7 +8,6 @@ import { count, hex, peerId, text, time, type ViewOf } from '../base/api-schemas
 import { backendMetrics } from '../base/backend-metrics.ts';
 import { SEVERITIES } from '../base/warning-ids.ts';
 import { healthStatus } from '../dht/health.ts';
-import { REQUEST_FORMS } from '../formats/types.ts';
 import { details } from '../mpc/api/responses.ts';
 
 export const learner = z.strictObject({ done: count, total: count }).optional().meta({
@@ -48,7 +47,7 @@ const keyRow = z.strictObject({
     description: 'Set if one host could have forged the key before the cluster was hardened',
   }),
   suite: z.string(),
-  policy: z.string().optional().meta({ description: '`approve` if each request needs approval' }),
+  policy: z.string().optional().meta({ description: '`approve` if the key must be converted' }),
   guard: z.strictObject({ approvals: count }).optional(),
   ca: z.enum(['x509', 'ssh']).optional().meta({ description: 'Set for a managed CA' }),
   formats: z.array(z.string()).optional().meta({
@@ -72,29 +71,13 @@ const pendingApproval = z.strictObject({
   sessionId: hex,
   key: z.string(),
   asker: peerId,
-  requestedBy: z.string().optional().meta({ description: 'Client on the requesting host' }),
   purpose: z.string(),
   since: time,
   until: time,
-  /** The message to be signed, or the decryption. Null if the request is to change a key. */
-  message: z
-    .strictObject({
-      hash: hex,
-      size: count,
-      text: z.string().optional(),
-      form: z.enum(REQUEST_FORMS).optional(),
-    })
-    .nullable(),
-  meta: z.string().optional().meta({ description: 'Unverified note from the requester' }),
-  /**
-   * For a key change, the command that approves it. Only the user that owns the daemon may run it,
-   * and only on the host itself.
-   */
-  command: z.string().nullable(),
-  details: details
-    .optional()
-    .meta({ description: 'For a key change, the full list of differences' }),
-  needs: count.nullable().meta({ description: 'Number of approvals still required' }),
+  /** Approves the change. Only the user that owns the daemon may run it, on the host itself. */
+  command: z.string(),
+  details: details.meta({ description: 'The full list of differences' }),
+  needs: count.meta({ description: 'Number of approvals still required' }),
 });
 
 const signatureRow = z.strictObject({

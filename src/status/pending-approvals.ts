@@ -14,7 +14,7 @@ import type { PendingChangeView, PendingCounts } from '../schemas/schemas.ts';
 import { pendingChangesOf } from './member-views.ts';
 
 export interface PendingApprovals {
-  /** The signatures, decryptions and key changes that wait for this host's operator. */
+  /** The key changes that wait for this host's operator. */
   readonly sessions: readonly SessionResponse[];
   /** The host replacements that wait for this host's operator. */
   readonly replacements: readonly ReplacementView[];

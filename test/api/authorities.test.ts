@@ -36,7 +36,7 @@ const cli = (line: string, { dir } = world.target, env = {}) =>
 beforeAll(async () => {
   await world.start();
   await init(STAFF);
-  await init({ ...STAFF, name: 'other', policy: 'approve', limits: { namedTokens: true } });
+  await init({ ...STAFF, name: 'other', limits: { perMinute: 77 } });
 }, 240_000);
 afterAll(() => world.stop());
 

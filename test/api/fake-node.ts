@@ -329,7 +329,7 @@ export interface FakeNode extends AddressServices, FakeParty {
   readonly party: FakeParty;
   readonly sessions: Pick<
     Node['party']['sessions'],
-    'list' | 'get' | 'inspect' | 'content' | 'review' | 'cancel' | 'approve' | 'deny'
+    'list' | 'get' | 'inspect' | 'cancel' | 'approve' | 'deny'
   >;
   readonly backends: Pick<Node['backends'], 'list' | 'set' | 'isolate' | 'rollback'>;
   readonly audit: Pick<Node['audit']['reader'], 'page' | 'verify' | 'part'> & {
@@ -584,11 +584,6 @@ export function fakeNode(): FakeNode {
           throw new BzzzError('NOT_FOUND', `session ${id} not found`);
         return SESSION;
       },
-      content: (id) => note('content', [id], { message: new Uint8Array([1]), shown: undefined }),
-      review: () => ({
-        sessionId: SESSION.sessionId,
-        details: [{ name: 'text', values: ['| x'] }],
-      }),
       cancel: async (id) => note('cancelSession', [id], { ...SESSION, state: 'cancelled' }),
       approve: async (id) => note('approveSession', [id], SESSION),
       deny: async (id, reason) => note('denySession', [id, reason], SESSION),

@@ -7,7 +7,6 @@ import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { ageIdentity } from '../../src/formats/age-key.ts';
 import { RAW_ROUTES } from '../../src/frontends/http/raw-routes.ts';
-import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { failure } from '../../src/schemas/schemas.ts';
 import {
   ENROLLMENT,
@@ -161,8 +160,6 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/sessions/gatherings': ['/v1/sessions/gatherings'],
   'POST /v1/sessions/join': ['/v1/sessions/join', { token: ENROLLMENT.token }],
   'GET /v1/sessions/:id': ['/v1/sessions/efef'],
-  'GET /v1/sessions/:id/message': ['/v1/sessions/efef/message'],
-  'GET /v1/sessions/:id/review': ['/v1/sessions/efef/review'],
   'POST /v1/keys/:name/share/lend': ['/v1/keys/release/share/lend'],
   'POST /v1/keys/:name/share/settle': [
     '/v1/keys/release/share/settle',
@@ -433,19 +430,12 @@ describe("members of the daemon's group", () => {
     }
   });
 
-  it.each(['approve', 'deny'])('may %s signatures, but not key changes', async (verb) => {
+  it.each(['approve', 'deny'])('may not %s key changes', async (verb) => {
     const body = verb === 'deny' ? { reason: 'no' } : undefined;
     const path = `/v1/sessions/efef/${verb}`;
-    expect((await ask('POST', path, body)).status).toBe(200);
-    expect(h.node.calls).toHaveLength(1);
-    const { sessions } = h.node;
-    const change = { state: 'open', key: 'release' } as unknown as SessionResponse['change'];
-    h.node.set('sessions', { ...sessions, get: () => ({ ...SESSION, change }) });
     const { status, json } = await ask('POST', path, body);
-    expect([status, json.error.code]).toEqual([403, 'UNAUTHORISED']);
-    expect(h.node.calls).toHaveLength(1);
+    expect([status, json.error.code, h.node.calls]).toEqual([403, 'UNAUTHORISED', []]);
     expect((await h.call('POST', path, body)).status).toBe(200);
-    h.node.set('sessions', sessions);
   });
 
   it('find the scope of each route in /openapi.json', async () => {

@@ -237,8 +237,6 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/sessions/:id/approve': plain,
   'POST /v1/sessions/:id/cancel': plain,
   'POST /v1/sessions/:id/deny': body((n) => ({ reason: `reason ${n}` })),
-  'GET /v1/sessions/:id/message': plain,
-  'GET /v1/sessions/:id/review': plain,
   'GET /v1/sessions/gatherings': plain,
   'POST /v1/sessions/join': body((n) => ({ token: hex(n) })),
   'POST /v1/setup/init': body((n) => ({ cluster: `lab-${n}` })),

@@ -1,26 +1,29 @@
-/** Approval in the CLI: the details that an operator sees, and when confirmation is required. */
+/** Approval in the CLI: what an operator sees of a key change, and when confirmation is required. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { BzzzError } from '../../src/base/errors.ts';
-import { detailsText } from '../../src/cli/commands/texts/details-text.ts';
+import { detailsText, listedDetailsText } from '../../src/cli/commands/texts/details-text.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import { KEY, PEER_B, SESSION } from '../api/fake-node.ts';
+import { KEY, SESSION } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options } from './harness.ts';
 
-const PENDING: SessionResponse = {
+const { threshold, parties, requesters } = KEY;
+const before = { threshold, parties, requesters, policy: 'approve' } as const;
+const changing = (after: NonNullable<SessionResponse['change']>['after']): SessionResponse => ({
   ...SESSION,
-  kind: 'sign',
-  approval: {
-    state: 'waiting',
+  kind: 'reshare',
+  key: 'release',
+  change: {
+    state: 'open',
     key: 'release',
-    purpose: '',
-    requester: PEER_B,
-    messageHash: 'ab'.repeat(32),
-    messageSize: 9,
-    what: { form: 'ssh-cert', text: 'SSH user certificate', fields: {} },
+    answer: 'waiting',
+    waitingFor: [],
+    needs: 1,
+    before,
+    after,
   },
-};
-const PRINCIPALS = /principals +deploy\n +root\n/;
+});
+const PENDING = changing({ ...before, policy: 'auto' });
+const PROMPT = /policy +auto; was approve\n\nApprove this change to key release\? \[y\/N\]/;
 const APPROVE = ['session', 'approve', SESSION.sessionId.slice(0, 8)];
 
 let h: Harness;
@@ -29,16 +32,14 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 
-/** Serves these sessions. The last one is active. */
-function serve(sessions: readonly SessionResponse[], values = ['deploy', 'root']): void {
+/** Serves these sessions. */
+function serve(sessions: readonly SessionResponse[]): void {
   const get = (id: string) => sessions.find((one) => one.sessionId.startsWith(id)) ?? SESSION;
-  const { sessionId } = sessions.at(-1) ?? SESSION;
   h.node.set('sessions', {
     ...h.node.sessions,
     list: () => sessions,
     get,
     inspect: async (id) => get(id),
-    review: () => ({ sessionId, details: [{ name: 'principals', values }] }),
   });
 }
 
@@ -53,17 +54,14 @@ const run = (args: readonly string[], options: Partial<Options> = {}) =>
 describe('session approve', () => {
   it.each(['\n', 'n\n', ''])('shows the request and does not approve after %j', async (input) => {
     const ran = await run(APPROVE, { terminal: true, input });
-    expect(ran.stderr).toMatch(PRINCIPALS);
-    expect(ran.stderr).toContain('Sign this with key release? [y/N]');
+    expect(ran.stderr).toMatch(PROMPT);
     expect([ran.code, h.node.calls]).toEqual([2, []]);
   });
 
   it('approves the session that it showed, by its full ID', async () => {
-    const next = { ...PENDING, sessionId: '12'.repeat(32) };
-    serve([{ ...SESSION, kind: 'sign', state: 'expired' }, next]);
     const ran = await run(APPROVE, { terminal: true, input: 'y\n' });
-    expect(ran.stderr).toMatch(PRINCIPALS);
-    expect([ran.code, h.node.calls]).toEqual([0, [['approveSession', next.sessionId]]]);
+    expect(ran.stderr).toMatch(PROMPT);
+    expect([ran.code, h.node.calls]).toEqual([0, [['approveSession', PENDING.sessionId]]]);
   });
 
   it.each([
@@ -83,30 +81,6 @@ describe('session approve', () => {
     expect(h.node.calls).toEqual([]);
   });
 
-  const { threshold, parties, requesters } = KEY;
-  const before = { threshold, parties, requesters, policy: 'approve' } as const;
-  const changing = (after: NonNullable<SessionResponse['change']>['after']): SessionResponse => ({
-    ...SESSION,
-    kind: 'reshare',
-    key: 'release',
-    change: {
-      state: 'open',
-      key: 'release',
-      answer: 'waiting',
-      waitingFor: [],
-      needs: 1,
-      before,
-      after,
-    },
-  });
-
-  it('shows a key change before it asks', async () => {
-    serve([changing({ ...before, policy: 'auto' })]);
-    const ran = await run(APPROVE, { terminal: true, input: 'yes\n' });
-    expect(ran.stderr).toMatch(/policy +auto; was approve\n\nApprove this change to key release\?/);
-    expect([ran.code, h.node.calls.length]).toEqual([0, 1]);
-  });
-
   it('still requires the key name for a retirement after a bare --yes', async () => {
     serve([changing(null)]);
     const ran = await run([...APPROVE, '--yes'], { terminal: true, input: 'y\n' });
@@ -114,28 +88,13 @@ describe('session approve', () => {
   });
 });
 
-describe('a pending request', () => {
-  const SHOW = ['session', 'show', SESSION.sessionId];
-
-  it.each([[SHOW], [['session', 'ls']]])('has its details in %j', async (args) => {
-    expect((await run(args)).stdout).toMatch(PRINCIPALS);
-  });
-
-  it('lists either all of its details or none', async () => {
-    serve([PENDING], [...Array<string>(1_000).fill('deploy'), 'root']);
-    const { stdout } = await run(['session', 'ls']);
-    expect(stdout).toContain('1001 lines of details omitted; to see them, run: bzzz session show');
-    expect(stdout).not.toContain('deploy');
-    expect((await run(SHOW)).stdout).toContain(' root\n');
-  });
-
-  it('shows a warning instead of details to a caller who may not read the message', async () => {
-    const review = () => {
-      throw new BzzzError('UNAUTHORISED', 'the token does not allow it');
-    };
-    h.node.set('sessions', { ...h.node.sessions, review });
-    expect((await run(SHOW)).stdout).toMatch(/^warning +the decoded message is not available/m);
-  });
+it('a list has either all details of a request or none', () => {
+  const details = [
+    { name: 'principals', values: [...Array<string>(1_000).fill('deploy'), 'root'] },
+  ];
+  expect(listedDetailsText(details, 80, 'ab')).toBe(
+    '  1001 lines of details omitted; to see them, run: bzzz session show ab\n',
+  );
 });
 
 it.each([' ', '\u4e00'])('a value padded with %j cannot forge a row by wrapping', (pad) => {

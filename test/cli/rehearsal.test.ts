@@ -64,10 +64,10 @@ describe('a test message', () => {
   it.each([
     [{ ca: { kind: 'ssh' } }, 'certificate authority'],
     [{ guard: { approvals: 0 } }, 'guarded'],
-    [{ policy: 'approve' }, 'approval'],
+    [{ policy: 'approve' }, 'converted'],
     [{ allow: [{ form: 'git', limits: [] }] }, 'rules'],
     [{ limits: { messageBytes: TEST_MESSAGE.length - 1 } }, 'rules'],
-    [{ limits: { namedTokens: true } }, 'token'],
+    [{ limits: { namedTokens: true } }, 'converted'],
     [{ requesters: [] }, 'requesters'],
   ] as const)('is forbidden by %j', (rules, reason) => {
     expect(ruleAgainstTest({ ...open, ...rules }, hosts)).toContain(reason);

@@ -61,7 +61,7 @@ it("the requester's note is marked as unverified, and cannot leave its quotes or
   const shown = 'requester\'s note, unverified: "ok\\" \\u2028state completed"\n';
   const request = {
     key: 'release',
-    purpose: '',
+    what: { form: 'raw', text: 'x', fields: {} } as const,
     requester: PEER_A,
     messageHash: '',
     messageSize: 1,
@@ -72,12 +72,12 @@ it("the requester's note is marked as unverified, and cannot leave its quotes or
   expect(sessionsText(context, [session], called, START)).toContain(shown);
 });
 
-it('a pending signature shows how many approvals it needs, and who denied it', () => {
+it('a pending signature shows how many approvals it needs, and who refused it', () => {
   const waiting = { ...signing('01', 0, 'ready'), waitingFor: [PEER_A, PEER_B], needs: 1 };
   expect(sessionText(context, waiting, called)).toMatch(/^waiting for +attic or shelf$/m);
-  const refusals = [{ peerId: PEER_B, rule: 'approval', reason: 'not on a Friday' }];
+  const refusals = [{ peerId: PEER_B, rule: 'program', reason: 'not on a Friday' }];
   const denied = sessionText(context, { ...waiting, waitingFor: [PEER_A], refusals }, called);
-  expect(denied).toMatch(/^refused +shelf denied the request: not on a Friday$/m);
+  expect(denied).toMatch(/^refused +shelf refused: not on a Friday$/m);
   expect(denied).toMatch(/^waiting for +attic$/m);
   expect(sessionText(context, { ...waiting, needs: 0 }, called)).not.toContain('waiting for');
 });

@@ -54,8 +54,7 @@ function overviewWith(approvals: number, keys = 30): OverviewResponse {
       purpose: '署名🙂'.repeat(30),
       since: at,
       until: at,
-      message: null,
-      command: null,
+      command: `bzzz session approve ${idOf(i)}`,
       details: [{ name: 'lines', values: ['first', '界'.repeat(50), 'last'] }],
       needs: 1,
     })),
@@ -151,7 +150,12 @@ describe('the layout of top', () => {
   it("shows users their own pending approvals, and only counts the operator's", () => {
     const sessionId = 'c'.repeat(40);
     const approval = {
-      ...({ state: 'waiting', key: 'two', purpose: '', requester: PEER_A } as const),
+      ...({
+        state: 'waiting',
+        key: 'two',
+        what: { form: 'raw', text: 'x', fields: {} },
+        requester: PEER_A,
+      } as const),
       ...{ requestedBy: 'login bob', messageHash: 'ab', messageSize: 5 },
     };
     const userApprovals = { sessions: [{ ...SESSION, sessionId, approval }], skipped: ['shed'] };

@@ -93,9 +93,8 @@ describe('the proxy', () => {
 
   it.each([chunked, counted])('forwards a body in either framing', async (framing) => {
     const rest = `Content-Type: application/json\r\n${framing('{"reason":"not today"}')}`;
-    const [{ sessionId } = { sessionId: '' }] = h.node.sessions.list();
-    expect(statuses(await send(`POST /v1/sessions/${sessionId}/deny`, rest))).toEqual([200]);
-    expect(h.node.calls).toEqual([['denySession', sessionId, 'not today']]);
+    expect(statuses(await send('POST /v1/replacements/aa/deny', rest))).toEqual([200]);
+    expect(JSON.stringify(h.node.calls)).toContain('not today');
   });
 
   it('refuses a body that is too large without reading it', async () => {
@@ -108,7 +107,7 @@ it.each([
   ['owner', 200],
   ['group', 403],
 ])('the web UI of the %s gets status %i for a host replacement', async (user, status) => {
-  const headers = { 'x-bzzz-may': 'read,approve,replace' };
+  const headers = { 'x-bzzz-may': 'read,replace' };
   const host = await Harness.withGroup();
   onTestFinished(() => host.stop());
   const socket = user === 'owner' ? host.path : host.groupPath;
@@ -129,8 +128,8 @@ it('forwards only reads and decisions to a remote host, whatever the token allow
     fetch(new URL(path, ui.url), { method: 'POST', headers, body: '{}' });
   const [{ sessionId } = { sessionId: '' }] = h.node.sessions.list();
   expect((await fetch(new URL('/v1/keys', ui.url), { headers })).status).toBe(200);
-  expect((await post(`/v1/sessions/${sessionId}/deny`)).status).toBe(200);
-  for (const path of ['/v1/decrypt', '/v1/sign', `/v1/sessions/${sessionId}/cancel`]) {
+  expect((await post('/v1/replacements/aa/deny')).status).toBe(200);
+  for (const path of ['/v1/decrypt', '/v1/sign', `/v1/sessions/${sessionId}/deny`]) {
     expect(await (await post(path)).text()).toContain('the web UI can only read');
   }
 });

@@ -7,6 +7,7 @@ import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { href } from '../../src/page/route.ts';
 import { localCa } from '../ca/ssh/support.ts';
+import { awaitPendingChange } from '../support/approvals.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
 import { inspectView } from '../support/inspect-view.ts';
@@ -67,7 +68,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     listener = `https://127.0.0.1:${await servePage(founder)}/`;
     await cluster.meshed();
     for (const key of [
-      { name: 'release', suite: 'ed25519', policy: 'approve', purpose: 'Release signing' },
+      { name: 'release', suite: 'ed25519', purpose: 'Release signing' },
       { name: 'wallet', suite: 'ecdsa-secp256k1' },
       { name: 'backups', suite: 'x25519' },
     ]) {
@@ -134,30 +135,31 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
   });
 
   it('shows hostile notes and reasons as text', async () => {
-    const approver = await logIn(['read', 'approve'], href('hosts'), LONG_TOKEN_NAME);
-    const sign = ['sign', 'release', '--message', HOSTILE, '--meta', NOTE, '--timeout', '5m'];
-    const signed = cluster.node(1).json(sign);
-    await approver.getByRole('link', { name: 'Review 1 pending approval' }).click();
-    await approver.getByText(`Note from the requester (not verified): “${NOTE}”`).waitFor();
-    await inspect('overview', approver);
-    await approver.getByRole('textbox', { name: /^Reason/ }).fill(NOTE);
-    await approver.getByRole('button', { name: /^Approve request/ }).click();
-    await signed;
+    const reader = await logIn(['read', 'replace'], href('hosts'), LONG_TOKEN_NAME);
+    await cluster.node(1).json(['sign', 'release', '--message', HOSTILE, '--meta', NOTE]);
+    const change = cluster.founder.post('/v1/keys/release/rules', { limits: { perMinute: 9 } });
+    const denied = expect(change).rejects.toThrow();
+    await cluster.founder.json(['sign', 'release', '--message', `${HOSTILE}!`, '--meta', NOTE]);
+    for (const node of [cluster.node(1), cluster.node(2)]) {
+      const { sessionId } = await awaitPendingChange(node, 'release');
+      await node.post(`/v1/sessions/${sessionId}/deny`, { reason: NOTE });
+    }
+    await denied;
+    await inspect('hosts', reader);
     await go(href('audit', '', { key: 'release' }));
-    await page.getByRole('button', { name: 'session.approved' }).first().click();
+    await page.getByRole('button', { name: 'session.denied' }).first().click();
     await page.getByRole('definition').getByText(HTML).first().waitFor();
-    await page.getByText(`token ${LONG_TOKEN_NAME}`).first().waitFor();
     await inspect('audit');
   });
 
   it('shows keys and hosts', async () => {
     await link('Keys').click();
     await card('3 keys').waitFor();
-    await page.getByText('ed25519 key that signs any message, with approval').waitFor();
+    await page.getByText('ed25519 key that signs any message').waitFor();
     await inspect('keys');
     await link('release').click();
     await card('Recent use').getByText('key.signed').first().waitFor();
-    await card('Rules').getByText('Required for each request').waitFor();
+    await card('Rules').getByText('Not required').waitFor();
     const dependents = card('What depends on this key');
     await dependents.getByRole('button', { name: 'Check all hosts' }).click();
     await dependents.getByText('audit logs of n1, n2, n3').waitFor();
@@ -187,7 +189,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
   it('shows who is signed in, and lists the tokens only for the owner', async () => {
     await page.getByText(/^Signed in as /).waitFor();
     await link('Tokens').click();
-    await card('1 token').getByText('read, approve').waitFor();
+    await card('1 token').getByText('read, replace').waitFor();
     await inspect('tokens');
     const reader = await logIn(['read'], href('tokens'), 'ada');
     await reader.getByText('Signed in with token ada').waitFor();

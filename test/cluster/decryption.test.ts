@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { ageIdentity } from '../../src/formats/age-key.ts';
-import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { tapped } from '../support/frames/frames.ts';
 import { freePort } from '../support/free-port.ts';
@@ -151,34 +151,19 @@ it('1,000 decryptions leave the plaintext and the file key on no disk, log, even
 
 let unseal: string;
 
-it('a token on a host without a share decrypts after both holders have approved', async () => {
-  await createKey('vault', 'tdh2', { policy: 'approve', requesters: [c.peerId] });
+it('a token on a host without a share decrypts', async () => {
+  await createKey('vault', 'tdh2', { requesters: [c.peerId] });
   unseal = await createToken('unseal', 'decrypt:vault');
   const refused = await callWith(unseal, '/v1/decrypt', await encrypted('secrets'));
   expect(refused.status).toBe(403);
-  const responded = callWith(unseal, '/v1/decrypt', await encrypted('vault'));
-  for (const holder of [a, b]) {
-    const { sessionId } = await until('the operator is asked', async () =>
-      (await holder.get<SessionResponse[]>('/v1/sessions')).find(({ kind }) => kind === 'decrypt'),
-    );
-    const { stdout } = await holder.cli(['session', 'ls']);
-    expect(stdout).toMatch(/vault +decryption +n3 +waiting/);
-    expect(stdout).toContain(`decryption of a ciphertext labeled "${label}"`);
-    expect(stdout).not.toContain('SHA-256');
-    expect(await holder.get('/v1/overview')).toMatchObject({
-      questions: [{ sessionId, key: 'vault', message: { form: 'decrypt' } }],
-    });
-    await holder.json(['session', 'approve', sessionId.slice(0, 8)]);
-    expect(await auditOf(holder, 'key=vault&action=session.approved')).toHaveLength(1);
-  }
-  const response = await responded;
+  const response = await callWith(unseal, '/v1/decrypt', await encrypted('vault'));
   expect(response.headers.get('cache-control')).toBe('no-store');
   expect(await response.json()).toMatchObject({ plaintext: base64(MARKER), key: 'vault' });
   expect(await auditOf(c, 'key=vault&action=key.decrypt')).toMatchObject([
     {
       actor: 'token unseal',
       outcome: 'ok',
-      details: { label, approvedBy: [expect.any(String), expect.any(String)] },
+      details: { label },
     },
   ]);
   expect(JSON.stringify(await c.get('/v1/status'))).toContain('decryption token unseal expires in');

@@ -158,12 +158,11 @@ it('invalid options are rejected with their cause', async () => {
   expect(der.stderr).toContain('requires an ECDSA key');
 });
 
-it('a request that a host approves is audited with its hash and path', async () => {
-  await create('asked', { policy: 'approve' });
-  await Promise.all([sign(a, 'asked', payment(), { hash: 'keccak256', path: 'm/0/7' }), agree(b)]);
+it('a request is audited with its hash and path', async () => {
+  await create('asked', {}, [a, b]);
+  await sign(a, 'asked', payment(), { hash: 'keccak256', path: 'm/0/7' });
   for (const [node, action] of [
     [a, 'key.sign'],
-    [b, 'session.approved'],
     [b, 'key.signed'],
   ] as const) {
     await until(`${action} is audited with its hash and path`, async () => {

@@ -6,7 +6,6 @@ import { dirname, join } from 'node:path';
 import { Encrypter } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { run as runCli } from '../../src/cli/run.ts';
-import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { inProcess, type Ran, start } from '../cli/harness.ts';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
@@ -292,23 +291,6 @@ it('a token needs only decrypt:KEY, and the next host is tried after a refusal',
     stdout: 'hi',
     stderr: expect.stringContaining('trying the next host'),
   });
-});
-
-it('waits for approval, and reports the decision', async () => {
-  await createKey('gate', 'x25519', { policy: 'approve' });
-  for (const [verb, printed] of [
-    ['approve', /^hi$/],
-    ['deny', /^$/],
-  ] as const) {
-    const ran = bzzz('decrypt gate', await output('encrypt gate', 'hi'));
-    const { sessionId } = await until('the operator is asked', async () =>
-      (await b.get<SessionResponse[]>('/v1/sessions')).find((s) => s.approval?.state === 'waiting'),
-    );
-    await b.post(`/v1/sessions/${sessionId}/${verb}`);
-    const { stdout, stderr } = await ran;
-    expect(stdout).toMatch(printed);
-    expect(stderr).toMatch(verb === 'approve' ? /approved by .*n1/ : /n1: .*denied/);
-  }
 });
 
 it('encrypts without a quorum, but not to a retired key', async () => {

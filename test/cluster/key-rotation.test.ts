@@ -2,6 +2,7 @@
  * Follows "Replace the key" in the guides for age, SOPS, OpenTofu and cosign with the unmodified tools
  * and three daemons. Each test retires the old key, and then uses the data from before.
  */
+
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -10,8 +11,9 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
-import { agree, type } from '../support/doc-shell.ts';
+import { type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
+import { whileFrozen } from '../support/frozen.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { retire } from '../support/retire.ts';
@@ -200,13 +202,15 @@ it.skipIf(lacks('cosign'))('cosign', async () => {
   );
 });
 
-it('a request counts as pending only while it waits for approval', async () => {
-  const shape = { threshold: 2, parties: 3, policy: 'approve', guard: null };
+it('a request counts as pending only while it waits', async () => {
+  const shape = { threshold: 2, parties: 3, guard: null };
   await a.post('/v1/keys', { name: 'gate', suite: 'ed25519', ...shape });
-  const report = (): Promise<string> => type(b, 'bzzz key retire gate --dry-run');
-  const signed = a.post('/v1/sign', { key: 'gate', message: '00' });
-  await until('it is pending', async () => /pending +\w{16} from n3/.test(await report()));
-  await agree(c);
+  const report = (): Promise<string> => type(a, 'bzzz key retire gate --dry-run');
+  const { signed } = await whileFrozen([b, c], async () => {
+    const request = a.post('/v1/sign', { key: 'gate', message: '00', timeoutMs: 120_000 });
+    await until('it is pending', async () => /pending +\w{16} from n3/.test(await report()));
+    return { signed: request };
+  });
   await signed;
   await until('it is not pending', async () => !(await report()).includes('pending'));
   expect(await report()).toMatch(/used by +n3 .*: 1 signature,/);

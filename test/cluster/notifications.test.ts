@@ -18,15 +18,14 @@ let tests: unknown;
 const received = (event: string) => receiver.bodies.filter((body) => body.event === event);
 const awaitEvent = (event: string, index = 0) => until(event, () => received(event)[index]);
 
-/** Requests a signature, and approves it with the ID from the notification. */
-async function signAndApprove(requester: TestNode, approver: TestNode, message: string) {
+/** Proposes a key change, and approves it with the ID from the notification. */
+async function changeAndApprove(requester: TestNode, approver: TestNode) {
   const before = received('approval.pending').length;
-  const request = { key: 'release', message, encoding: 'utf8', meta: '<!channel> v1.2' };
-  const signing = requester.post('/v1/sign', request);
+  const change = requester.post('/v1/keys/release/rules', { limits: { perMinute: 100 + before } });
   const body = await awaitEvent('approval.pending', before);
   const id = /bzzz session approve (\w+)/.exec(body.text)?.[1];
   await until('the approval', () => approver.post(`/v1/sessions/${id}/approve`));
-  await signing;
+  await change;
   return body;
 }
 
@@ -39,7 +38,7 @@ beforeAll(async () => {
   // The founder gets the URL first, which makes it the sender.
   for (const node of cluster.nodes) printed += await type(node, command);
   tests = receiver.bodies.splice(0);
-  const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3, policy: 'approve' };
+  const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
   await cluster.founder.post('/v1/keys', key);
 });
 afterAll(async () => {
@@ -52,25 +51,12 @@ it('notify test sends from the host on which it runs', () => {
   expect(printed).toContain('accepted a test notification (format json, HTTP status 200)');
 });
 
-it('a signing request is reported without its message', async () => {
-  const body = await signAndApprove(cluster.node(1), cluster.node(2), 'confidential');
-  expect(body).toMatchObject({
+it('a key change is reported by its proposer', async () => {
+  expect(await changeAndApprove(cluster.node(1), cluster.node(2))).toMatchObject({
     sender: 'n2',
     count: 1,
-    requests: [{ kind: 'sign', key: 'release', requester: { name: 'n2' }, needs: 1 }],
+    requests: [{ kind: 'change', key: 'release', requester: { name: 'n2' }, needs: 1 }],
   });
-  expect(body.text).toContain('&lt;!channel&gt; v1.2');
-  expect(JSON.stringify(body)).not.toContain('confidential');
-});
-
-it('a key change is reported', async () => {
-  const change = cluster.founder.post('/v1/keys/release/rules', { limits: { perMinute: 100 } });
-  const { requests, text } = await awaitEvent('approval.pending', 1);
-  expect(requests).toMatchObject([{ kind: 'change', key: 'release' }]);
-  await cluster
-    .node(1)
-    .post(`/v1/sessions/${/bzzz session approve (\w+)/.exec(text)?.[1]}/approve`);
-  await change;
 });
 
 it('the outage and return of the sender are reported, and nothing is reported twice', async () => {
@@ -80,15 +66,15 @@ it('the outage and return of the sender are reported, and nothing is reported tw
   await cluster.founder.start();
   expect(await awaitEvent('host.back')).toMatchObject({ sender: 'n2', hosts: [{ name: 'n1' }] });
   expect(receiver.bodies.map(({ event }) => event).sort()).toEqual([
-    ...['approval.pending', 'approval.pending', 'host.back', 'host.down', 'key.no-spare'],
+    ...['approval.pending', 'host.back', 'host.down', 'key.no-spare'],
   ]);
 });
 
-it('signing goes on while the receiver fails, and the notification arrives later', async () => {
+it('a change goes on while the receiver fails, and the notification arrives later', async () => {
   const requester = cluster.node(2);
   const metrics = () => requester.control(30_000).text('GET', '/metrics');
   status = 503;
-  const { id } = await signAndApprove(requester, cluster.node(1), 'second');
+  const { id } = await changeAndApprove(requester, cluster.node(1));
   await until('a failure', async () =>
     /^bzzz_notification_failures_total [1-9]/m.test(await metrics()),
   );
@@ -104,7 +90,7 @@ it('a sender that cannot deliver warns, and the next host sends too', async () =
   const isWarned = async () =>
     (await sender.cli(['status', '--json'])).stdout.includes('cannot deliver notifications');
   status = 404;
-  await signAndApprove(sender, next, 'third');
+  await changeAndApprove(sender, next);
   await until('the warning', isWarned);
   // Each host checks on its own schedule, and only the sender shows that the founder's last outage
   // is over. Until the next host has noticed that too, it would not report a new one.

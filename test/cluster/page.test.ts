@@ -11,7 +11,6 @@ import { Cluster, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { holdKeys } from '../support/held-keys.ts';
 import { bareProxy, lacksNginx, startNginx } from '../support/nginx.ts';
-import { userCertificate } from '../support/ssh-bytes.ts';
 
 /** The directory for screenshots. None are taken if it is unset. */
 const SHOTS = process.env.TEST_SCREENSHOTS;
@@ -49,7 +48,7 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
     url = `https://127.0.0.1:${await servePage(cluster.founder)}/`;
     await cluster.meshed();
     const make = ['key', 'create', 'release', '--threshold', '2', '--parties', '3'];
-    await cluster.founder.json([...make, '--policy', 'approve']);
+    await cluster.founder.json(make);
     browser = await startBrowser();
   });
   afterAll(async () => {
@@ -84,83 +83,44 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
     await page.close();
   });
 
-  it('approves a signature with a click, on a narrow screen', async () => {
-    const page = await open('read,approve', { viewport: { width: 400, height: 900 } });
-    const signed = cluster
-      .node(1)
-      .json<{ signature: string; decisions: unknown }>([
-        ...['sign', 'release', '--message', 'hello', '--timeout', '5m'],
-      ]);
-    const questions = section(page, 'Pending approvals');
-    await questions.getByText('requests a signature with key release').waitFor();
-    await questions.getByText('"hello", 5 bytes').waitFor();
-    const widest = await page.evaluate('document.documentElement.scrollWidth');
-    expect(widest).toBe(400);
-    await questions.getByRole('textbox', { name: /^Reason/ }).fill('checked & fine');
-    await questions.getByRole('button', { name: /^Approve request/ }).click();
-    await page.getByText('Approved.').first().waitFor();
-    // The requesting host needs no approval from its own operator.
-    expect((await signed).signature).toMatch(/^[0-9a-f]{128}$/);
-    expect((await signed).decisions).toMatchObject([{ reason: 'checked & fine' }]);
+  it('shows a new signature, on a narrow screen', async () => {
+    const page = await open('read', { viewport: { width: 400, height: 900 } });
+    await cluster.founder.json(['sign', 'release', '--message', 'hello']);
     await section(page, 'Recent signatures')
       .getByText(/^Signed /)
       .first()
       .waitFor();
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
   });
 
   it.skipIf(lacksNginx('the page behind a proxy'))(
-    'approves a signature behind nginx with default settings',
+    'shows a new signature behind nginx with default settings',
     async () => {
       const nginx = await startNginx(bareProxy(`http://${new URL(url).host}`));
       onTestFinished(() => nginx.stop());
-      const page = await open('read,approve', {}, `http://127.0.0.1:${nginx.port}/`);
-      const sign = ['sign', 'release', '--message', 'proxied', '--timeout', '5m'];
-      const signed = cluster.node(1).json<{ signature: string }>(sign);
+      const page = await open('read', {}, `http://127.0.0.1:${nginx.port}/`);
+      await cluster.founder.json(['sign', 'release', '--message', 'proxied']);
       await page.getByText('"proxied", 7 bytes').first().waitFor();
-      await page.getByRole('button', { name: /^Approve request/, disabled: false }).click();
-      expect((await signed).signature).toMatch(/^[0-9a-f]{128}$/);
       await page.close();
     },
   );
 
-  it('shows every field of a request, and every difference of a key change', async () => {
-    const page = await open('read,approve');
-    const requester = cluster.node(1);
-    const principals = [
-      'web-frontend-production-1',
-      'web-frontend-production-2',
-      'ops\u202e',
-      'root',
+  it('shows every difference of a key change', async () => {
+    const page = await open('read');
+    const rules = [
+      'key',
+      'rules',
+      'release',
+      '--max-rate',
+      '9',
+      '--allow',
+      'jws:max=1h,claim=none',
     ];
-    const now = Math.floor(Date.now() / 1_000);
-    const certificate = userCertificate({
-      ca: new Uint8Array(32),
-      principals,
-      from: now,
-      until: now + 3_600,
-    });
-    const wait = ['--timeout', '5m'];
-    const refusals = [
-      ['sign', 'release', '--hex', Buffer.from(certificate).toString('hex'), ...wait],
-      ['sign', 'release', '--message', `${'0f'.repeat(32)}  a.deb\n<b>second</b> line`, ...wait],
-      ['key', 'rules', 'release', '--policy', 'auto', '--allow', 'jws:max=1h,claim=none', ...wait],
-    ].map((args) => expect(requester.json(args)).rejects.toThrow());
-
+    const refusal = expect(cluster.node(1).json([...rules, '--timeout', '5m'])).rejects.toThrow();
+    const added = 'added: jws:max=1h,claim=none';
     const questions = section(page, 'Pending approvals');
-    for (const value of [
-      'root',
-      '"ops\\u202e"',
-      'permit-pty',
-      '| <b>second</b> line',
-      'auto; was approve',
-      'added: jws:max=1h,claim=none',
-    ]) {
-      await questions.getByText(value, { exact: true }).waitFor();
-    }
-    const top = await type(cluster.founder, 'bzzz top --once');
-    for (const text of ['  root\n', '| <b>second</b> line', 'added: jws:max=1h,claim=none']) {
-      expect(top).toContain(text);
-    }
+    await questions.getByText(added, { exact: true }).waitFor();
+    expect(await type(cluster.founder, 'bzzz top --once')).toContain(added);
     for (const width of [400, 1_100]) {
       await page.setViewportSize({ width, height: 900 });
       expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
@@ -169,24 +129,13 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
     }
 
     for (const holder of [cluster.founder, cluster.node(2)]) {
-      const pending = await until('all three are pending', async () => {
+      const pending = await until('it is pending', async () => {
         const overview = await holder.get<{ questions: { sessionId: string }[] }>('/v1/overview');
-        return overview.questions.length === 3 ? overview.questions : undefined;
+        return overview.questions.length === 1 ? overview.questions : undefined;
       });
       for (const { sessionId } of pending) await holder.json(['session', 'deny', sessionId]);
     }
-    await Promise.all(refusals);
-  });
-
-  it('neither shows the message to a read-only token nor lets it approve', async () => {
-    const page = await open('read');
-    const signing = cluster
-      .node(2)
-      .json(['sign', 'release', '--message', 'no', '--timeout', '20s']);
-    signing.catch(() => undefined);
-    await page.getByText('Your API token lacks the approve scope').waitFor();
-    expect(await page.getByRole('button', { name: /^Approve request/ }).isDisabled()).toBe(true);
-    await expect(signing).rejects.toThrow();
+    await refusal;
   });
 
   it('shows a host that crashes and returns, and a new leader', async () => {
@@ -212,30 +161,6 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
       const { name } = cluster.nodes.find(({ peerId }) => peerId === now) ?? {};
       return (await leads.textContent()) === name;
     });
-  });
-
-  it('approves a decryption, and then its repetition', async () => {
-    const page = await open('read,approve');
-    const requester = cluster.node(1);
-    const key = { name: 'secrets', suite: 'tdh2', threshold: 2, parties: 3, policy: 'approve' };
-    await requester.post('/v1/keys', key);
-    const message = { plaintext: 'aGk=', label: 'prod/db' };
-    const { ciphertext } = await requester.post<{ ciphertext: string }>(
-      '/v1/keys/secrets/encrypt',
-      message,
-    );
-    for (let i = 0; i < 2; i++) {
-      const decrypted = requester.post('/v1/decrypt', {
-        key: 'secrets',
-        ciphertext,
-        label: message.label,
-      });
-      await page.getByText('requests a decryption with key secrets').waitFor();
-      await page.getByText('decryption of a ciphertext labeled "prod/db"').waitFor();
-      await page.getByRole('button', { name: /^Approve request/, disabled: false }).click();
-      expect(await decrypted).toMatchObject({ plaintext: message.plaintext });
-    }
-    await page.close();
   });
 });
 

@@ -189,21 +189,8 @@ describe('a healthy cluster', () => {
   });
 });
 
-describe('a key that requires approval', () => {
-  it('signs when one operator approves, although another denies', async () => {
-    await type('attic', steps('policy:create', { release: 'paid', 30: '30 --policy approve' }));
-    writeFileSync(join(host('attic').home, 'SHA256SUMS'), 'sums');
-    const lines = steps('policy:approve', { release: 'paid' }).split('\n');
-    const [sign = '', look = '', deny = ''] = lines;
-    const signed = type('attic', sign);
-    const asked = await until(
-      'cellar is asked',
-      async () => /approve (\w+)/.exec(await type('cellar', look))?.[1],
-    );
-    await type('cellar', deny.replace(/(?<=deny )\w+/, asked));
-    await agree('office', look);
-    expect(await signed).toMatch(/^signature +\w{128}$/m);
-  });
+it('creates a key with limits', async () => {
+  await type('attic', steps('policy:create', { release: 'paid' }));
 });
 
 describe('lost hosts', () => {

@@ -105,7 +105,7 @@ beforeAll(async () => {
     ]);
   for (const suite of SUITES) await create(suite, '--suite', suite);
   await create('guarded', '--suite', 'x25519', '--guard');
-  await create('approved', '--policy', 'approve');
+  await create('ruled', '--allow', 'ssh');
   await create('old');
   await Promise.all([a, b].map((node) => node.json(['key', 'retire', 'old', '--yes', 'old'])));
   await a.json(['key', 'create', 'all', '--threshold', '3', '--parties', '3', '--no-guard']);
@@ -152,7 +152,7 @@ it('tests every key and file, opens no socket, and changes nothing in the cluste
   expect(Object.fromEntries(report.keys.map((key) => [key.name, key.test ?? key.status]))).toEqual({
     ...Object.fromEntries(SUITES.map((suite) => [suite, 'signature'])),
     ...{ all: 'signature', tdh2: 'decryption', x25519: 'decryption', old: 'retired' },
-    ...{ guarded: 'possession', approved: 'possession', tls: 'possession' },
+    ...{ guarded: 'possession', ruled: 'possession', tls: 'possession' },
   });
   expect(report).toMatchObject({
     passed: true,

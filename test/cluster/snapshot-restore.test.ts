@@ -139,7 +139,7 @@ beforeAll(async () => {
   await attic.sh('scp attic.pem *.token client:');
   await sh(client, steps('transit:seal', listener));
   await sh(attic, 'bzzz key create wallet --suite ecdsa-secp256k1 --threshold 2 --parties 3');
-  const rules = 'bzzz key rules wallet --policy approve';
+  const rules = 'bzzz key rules wallet --max-rate 77';
   await Promise.all([sh(attic, rules), sh(cellar, rules)]);
   for (const text of VERSIONS) {
     office.write('plan', text);
@@ -190,7 +190,7 @@ it('restores two hosts at new addresses, with two commands each', async () => {
   });
   for (const node of [attic, cellar]) {
     const printed = await machines.follow(restoreGuide(node.name));
-    expect(printed).toMatch(/recover key wallet:\n.*2 of attic, cellar\n.*\n *policy +approve/);
+    expect(printed).toMatch(/recover key wallet:\n.*2 of attic, cellar\n.*\b77\b/s);
     expect(printed).toMatch(/not restored +settings, audit logs, cached signatures/);
     await node.start();
     await sh(node, steps('snapshot:resume', { resume: 'resume --yes' }));

@@ -30,8 +30,8 @@ it('old copies of two hosts obtain no share and change no rule', async () => {
     '2',
     '--parties',
     '3',
-    '--policy',
-    'approve',
+    '--max-rate',
+    '77',
   ]);
   await protect(cluster);
   for (const node of [a, b]) {
@@ -63,13 +63,13 @@ it('old copies of two hosts obtain no share and change no rule', async () => {
 
   await swap(a);
   await cluster.meshed();
-  await withApprovals([b], 'main', a.post('/v1/keys/main/rules', { policy: 'auto' }));
+  await withApprovals([b], 'main', a.post('/v1/keys/main/rules', { limits: { perMinute: null } }));
   await until(
     'the honest host has seen the change',
     async () => (await show(honest)).conflicts?.length === 2,
   );
   expect(await show(honest)).toMatchObject({
-    policy: 'approve',
+    limits: { perMinute: 77 },
     configNumber: 0,
     status: 'active',
   });

@@ -154,16 +154,16 @@ it.each(['SIGTERM', 'SIGINT', 'Ctrl-C'] as const)(
   },
 );
 
-it('reports an unapproved request, and does not get it approved by failing over', async () => {
+it('reports an unapproved request', async () => {
   await cluster.founder.post('/v1/keys', {
     name: 'gate',
     suite: 'tdh2',
     threshold: 2,
     parties: 3,
-    policy: 'approve',
-    guard: null,
+    guard: { approvals: 1 },
   });
   await users.add('cy', '--may', 'decrypt:gate');
+  await users.add('gatekeeper', '--may', 'approve:gate');
   const hurried = await startAgent(`${SERVE} --timeout 3s`, envOf('cy'), cluster.home);
   onTestFinished(async () => void (await hurried.stop()));
   const { ciphertext } = await transit('encrypt/gate', { plaintext });

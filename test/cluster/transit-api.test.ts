@@ -1,8 +1,9 @@
 /**
  * A differential test of the transit API: Vault in dev mode and two daemons get the same requests,
  * and their responses must have the same status and shape. It also runs the `vault` command against
- * bzzz, and covers rate limits and approvals, which Vault lacks.
+ * bzzz, and covers rate limits and timeouts, which Vault lacks.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -22,6 +23,7 @@ import {
 } from '../frontends/transit/requests.ts';
 import { Cluster, run, type TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
+import { whileFrozen } from '../support/frozen.ts';
 import { lacks } from '../support/programs.ts';
 
 interface Server {
@@ -141,17 +143,11 @@ beforeAll(async () => {
     ec: { suite: 'ecdsa-p256' },
     'slow-data': { suite: 'tdh2', limits: { perMinute: 1 } },
     'slow-ed': { suite: 'ed25519', limits: { perMinute: 1 } },
-    'held-data': { suite: 'tdh2', policy: 'approve' },
-    'held-ed': { suite: 'ed25519', policy: 'approve' },
   };
   for (const [name, options] of Object.entries(keys))
     await host.post('/v1/keys', { name, threshold: 2, parties: 2, ...options });
   const permissions = {
-    app: [
-      'read',
-      'sign',
-      ...['data', 'other', 'slow-data', 'held-data'].map((k) => `decrypt:${k}`),
-    ],
+    app: ['read', 'sign', ...['data', 'other', 'slow-data'].map((k) => `decrypt:${k}`)],
     decrypter: ['decrypt:data'],
     signer: ['sign:ed'],
     bystander: ['write'],
@@ -319,17 +315,13 @@ it("answers 503 with Retry-After if a key's rate limit outlasts the timeout", as
   });
 });
 
-it('answers an unapproved request before the client gives up, with its session id', async () => {
+it('answers a stalled request before the client gives up, with its session id', async () => {
   expect([60_000, 2_000, 300_000].map(transitTimeoutMs)).toEqual([55_000, 2_000, 300_000]);
   await host.json(['config', 'set', 'sessions.timeout', '3s']);
-  const { ciphertext } = (await write('encrypt/held-data', { plaintext: TEXT })).json.data;
-  const unapproved = [
-    write('decrypt/held-data', { ciphertext }),
-    write('sign/held-ed', { input: TEXT }),
-  ];
-  for (const { status, json } of await Promise.all(unapproved)) {
-    expect(status).toBe(504);
-    const [, sessionId] = /\(session (\w+)\)$/.exec(json.errors[0] ?? '') ?? [];
-    expect(await cluster.node(0).get(`/v1/sessions/${sessionId}`)).toMatchObject({ sessionId });
-  }
+  const { status, json } = await whileFrozen([cluster.founder], () =>
+    write('sign/ed', { input: btoa('stalled') }),
+  );
+  expect(status).toBe(504);
+  const [, sessionId] = /\(session (\w+)\)$/.exec(json.errors[0] ?? '') ?? [];
+  expect(await host.get(`/v1/sessions/${sessionId}`)).toMatchObject({ sessionId });
 });

@@ -6,12 +6,12 @@
  */
 import { spawn } from 'node:child_process';
 import { createPublicKey, randomBytes, verify, X509Certificate } from 'node:crypto';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
+import type { KeyView, SignResponse } from '../../src/mpc/api/responses.ts';
 import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testCsr } from '../ca/support.ts';
 import { untilActive } from '../support/active-key.ts';
@@ -288,16 +288,6 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     return stdout + stderr;
   }
 
-  const pendingOn = (node: TestNode): Promise<SessionResponse> =>
-    until(
-      `a request on ${node.name}`,
-      async () => {
-        const all = await node.get<SessionResponse[]>('/v1/sessions');
-        return all.find(({ approval, endedAt }) => approval?.state === 'waiting' && !endedAt);
-      },
-      TIMEOUT_MS,
-    );
-
   beforeAll(async () => {
     old = openOldRelease();
     // Without automatic promotion, only the tests change the voters.
@@ -423,49 +413,28 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     }
   });
 
-  it('signs and decrypts with approval, whichever version asks', async () => {
-    // Each request needs both versions.
-    const options = { policy: 'approve', threshold: 3 };
-    await createOn(a, 'asks', 'ed25519', options);
-    await createOn(a, 'vault', 'tdh2', options);
-    for (const node of [a, b]) {
-      const plaintext = btoa(node.name);
-      const { ciphertext } = await node.post<{ ciphertext: string }>('/v1/keys/vault/encrypt', {
-        plaintext,
-      });
-      for (const [path, request, result] of [
-        ['/v1/sign', newRequest('asks', 9), { signature: expect.any(String) }],
-        ['/v1/decrypt', { key: 'vault', ciphertext }, { plaintext }],
-      ] as const) {
-        const response = post(node, path, request);
-        for (const holder of cluster.nodes.filter((one) => one !== node)) {
-          const { sessionId, requestedBy } = await pendingOn(holder);
-          // A holder that cannot read the origin does not know who asked.
-          expect(requestedBy, `${path} from ${node.name} on ${holder.name}`).toBeDefined();
-          await succeeds(holder, 'session', 'approve', sessionId);
-        }
-        expect(await response).toMatchObject(result);
-      }
-    }
-  });
-
-  it('denies a request on hosts of both versions', async () => {
-    const tokens = cluster.nodes.map(async (node) => {
-      const request = { name: 'reviewer', may: ['read', 'approve'] };
-      return (await node.post<{ token: string }>('/v1/tokens', request)).token;
+  it('refuses a key with approval by hosts on the new version, until it is converted', async () => {
+    // Each request needs both versions. Only the old one can give a key that policy.
+    await createOn(a, 'asks', 'ed25519', { threshold: 3 });
+    const [old, ...others] = cluster.nodes.filter(({ program }) => program !== bzzzPath);
+    await expect(createOn(old!, 'more', 'ed25519', { policy: 'approve' })).rejects.toThrow();
+    if (others.length === 0) return;
+    const participants = idsOf(cluster.nodes);
+    await createOn(old!, 'held', 'ed25519', { participants });
+    await withApprovals(others, 'held', post(old!, '/v1/keys/held/rules', { policy: 'approve' }));
+    const upgraded = cluster.nodes.find(({ program }) => program === bzzzPath)!;
+    await expect
+      .poll(() => upgraded.get('/v1/keys/held'), POLL)
+      .toMatchObject({ policy: 'approve' });
+    await expect(post(upgraded, '/v1/sign', newRequest('held', 9))).rejects.toMatchObject({
+      details: { rule: 'unconverted' },
     });
-    const file = join(cluster.home, 'reviewer.token');
-    await writeFile(file, (await Promise.all(tokens)).join('\n'), { mode: 0o600 });
-    for (const node of [a, b]) {
-      // With a threshold of 2, one denial does not end the request before the other arrives.
-      const key = `denied-${node.name}`;
-      await createOn(node, key, 'ed25519', { policy: 'approve' });
-      const signing = post(node, '/v1/sign', newRequest(key, 9)).catch(({ code }) => code);
-      const others = cluster.nodes.filter((one) => one !== node);
-      const [pending] = await Promise.all(others.map(pendingOn));
-      await succeeds(c, '--token-file', file, 'session', 'deny', pending!.sessionId);
-      expect(await signing).toBe('REFUSED_BY_POLICY');
-    }
+    await withApprovals(
+      cluster.nodes,
+      'held',
+      post(upgraded, '/v1/keys/held/rules', { policy: 'auto' }),
+    );
+    await post(upgraded, '/v1/sign', newRequest('held', 9));
   });
 
   it('retires a key and revokes a token with the new command line and an old daemon', async () => {
@@ -475,6 +444,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
       await succeeds(node, 'session', 'approve', sessionId, '--yes', 'asks');
     }
     await expect.poll(() => c.get('/v1/keys/asks'), POLL).toMatchObject({ status: 'retired' });
+    await b.post('/v1/tokens', { name: 'reviewer', may: ['read'] });
     await succeeds(b, 'token', 'revoke', 'reviewer');
     expect(await b.get('/v1/tokens')).toEqual([]);
   });

@@ -309,6 +309,16 @@ describe('the front ends of a guarded key', () => {
     );
   });
 
+  it('let an approver save the message to a new file', async () => {
+    const signing = sign('one', 'Release 7\nand more\n');
+    const save = `bzzz session show ${(await pendingFor('p0')).view.id} --out seen`;
+    await sh('p0', save);
+    expect(readFileSync(join(cluster.home, 'seen'), 'utf8')).toBe('Release 7\nand more\n');
+    await expect(sh('p0', save)).rejects.toThrow('specify a different file name');
+    await approve('p0');
+    await signing;
+  });
+
   it("tell an MCP client the request's ID", async () => {
     const { child, prints } = start('dev', 'bzzz mcp --may sign --timeout 3s');
     const params = { name: 'sign', arguments: { key: 'one', message: 'from an assistant' } };

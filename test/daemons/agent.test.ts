@@ -1,4 +1,5 @@
 /** The ssh-agent: ssh, ssh-keygen and git sign with cluster keys, as described in docs/how-to/ssh-login.md. */
+
 import { spawn } from 'node:child_process';
 import {
   appendFileSync,
@@ -12,6 +13,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, type Cluster, type RunResult, run, until } from '../support/cluster.ts';
+import { whileFrozen } from '../support/frozen.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { lacksParamiko, lacksSsh, Sshd } from '../support/sshd.ts';
@@ -115,24 +117,19 @@ describe.skipIf(lacksSsh())('the ssh-agent with standard tools', () => {
     await type('git verify-commit HEAD; git tag -s -m First v1; git verify-tag v1');
   });
 
-  it('git with `bzzz-git` shows the author and subject to the approving operator', async () => {
-    await makeKey('hopper', '--allow', 'ssh-sig:namespace=git', '--policy', 'approve');
+  it('git with `bzzz-git` sends the author and subject along', async () => {
+    await makeKey('hopper', '--allow', 'ssh-sig:namespace=git');
     appendFileSync(file('signers'), `ada@lab ${readFileSync(file('hopper.pub'), 'utf8')}`);
     await type(steps('ssh:text'));
     const commit = 'git commit -q -S --allow-empty -m "Open the gate"';
     // Run it on a terminal, as a user would.
     const typed = `git config --global user.signingKey ${file('hopper.pub')}; ${commit}`;
-    const signed = done('script', '-qfec', typed, file('seen'));
-    const asked = await until('an operator is asked', async () => {
-      const all = await cluster.node(1).get<SessionResponse[]>('/v1/sessions');
-      return all.find(({ approval }) => approval?.key === 'hopper');
-    });
-    expect(asked.approval?.what?.text).toBe('git commit by Ada: Open the gate');
-    await until('the committer sees the approval hint', () =>
-      readFileSync(file('seen'), 'utf8').includes('approvers run: bzzz session approve'),
+    await done('script', '-qfec', typed, file('seen'));
+    await until('the commit is audited', async () =>
+      (await done('bzzz', 'audit', '--key', 'hopper', '--json')).includes(
+        'git commit by Ada: Open the gate',
+      ),
     );
-    await cluster.node(1).json(['session', 'approve', asked.sessionId]);
-    await signed;
     await type('git verify-commit HEAD');
     // Keys that do not belong to the cluster are passed to ssh-keygen.
     await type(`git config --global user.signingKey ${file('own')}; ${commit}`);
@@ -187,17 +184,17 @@ describe.skipIf(lacksSsh())('the ssh-agent with standard tools', () => {
   });
 
   it('an interrupted program withdraws its request', async () => {
-    await makeKey('grace', '--purpose', 'ssh', '--policy', 'approve');
+    await makeKey('grace', '--purpose', 'ssh');
     const args = ['-Y', 'sign', '-n', 'file', '-f', file('grace.pub'), file('signers')];
-    const child = spawn('ssh-keygen', args, { env: { ...process.env, ...env }, stdio: 'ignore' });
-    const { sessionId } = await until('an operator is asked', async () => {
-      const all = await cluster.node(1).get<SessionResponse[]>('/v1/sessions');
-      return all.find(({ approval }) => approval?.key === 'grace');
-    });
-    child.kill('SIGINT');
-    await until('the session is over', async () => {
-      const path = `/v1/sessions/${sessionId}`;
-      return (await cluster.node(1).get<SessionResponse>(path)).state === 'cancelled';
+    const stateOf = async (): Promise<string | undefined> =>
+      (await cluster.founder.get<SessionResponse[]>('/v1/sessions')).find(
+        ({ kind, key }) => kind === 'sign' && key === 'grace',
+      )?.state;
+    await whileFrozen([cluster.node(1), cluster.node(2)], async () => {
+      const child = spawn('ssh-keygen', args, { env: { ...process.env, ...env }, stdio: 'ignore' });
+      await until('the session runs', stateOf);
+      child.kill('SIGINT');
+      await until('the session is over', async () => (await stateOf()) === 'cancelled');
     });
   });
 });

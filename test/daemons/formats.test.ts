@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
-import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
+import type { KeyView, SignResponse } from '../../src/mpc/api/responses.ts';
 import { type Cluster, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
@@ -105,33 +105,5 @@ describe('messages built without the `cert` commands or `--format jws`', () => {
     expect(verify(null, signed, key, Buffer.from(signature, 'base64url'))).toBe(true);
     const forbidden = withoutFirstLine(example).replace('"wiki"', '"bank"');
     await expect(type(cluster.founder, forbidden)).rejects.toThrow('-> 7\n');
-  });
-});
-
-describe('an approving operator', () => {
-  it('sees the parsed message, and can save its bytes to a new file', async () => {
-    const { founder } = cluster;
-    const requestArgs = ['--threshold', '2', '--parties', '5', '--policy', 'approve'];
-    await founder.json(['key', 'create', 'looked-at', ...requestArgs]);
-    const file = join(folder, 'notes');
-    writeFileSync(file, 'Release 7\nand more\n');
-    const signed = founder.json<SignResponse>(['sign', 'looked-at', '--file', file]);
-    const other = cluster.node(1);
-    const { sessionId } = await until('it is asked', async () => {
-      const all = await other.get<SessionResponse[]>('/v1/sessions');
-      return all.find(({ approval }) => approval?.state === 'waiting');
-    });
-    const { stdout } = await other.cli(['session', 'ls']);
-    expect(stdout).toContain('Release 7');
-    const out = join(folder, 'seen');
-    await other.cli(['session', 'show', sessionId, '--out', out]);
-    expect(readFileSync(out, 'utf8')).toBe('Release 7\nand more\n');
-    const again = await other.cli(['session', 'show', sessionId, '--out', out]);
-    expect([again.code, again.stderr]).toEqual([
-      8,
-      expect.stringContaining('specify a different file name'),
-    ]);
-    await other.json(['session', 'approve', sessionId]);
-    expect((await signed).signers).toHaveLength(2);
   });
 });

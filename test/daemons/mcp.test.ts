@@ -1,4 +1,5 @@
 /** `bzzz mcp` with the official client SDKs. */
+
 import { Client as ClientV2 } from '@modelcontextprotocol/client';
 import { StdioClientTransport as TransportV2 } from '@modelcontextprotocol/client/stdio';
 import { Client } from '@modelcontextprotocol/sdk/client/index.js';
@@ -9,6 +10,7 @@ import { z } from 'zod';
 import { SIGN_WAIT_MS } from '../../src/cli/mcp/sign-requests.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, type Cluster, until } from '../support/cluster.ts';
+import { whileFrozen } from '../support/frozen.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 
 const ME = { name: 'test', version: '1' };
@@ -54,32 +56,34 @@ describe('bzzz mcp, with the official SDK', () => {
     expect(got.text).toBe(text);
   });
 
-  it('reports a pending approval in time, and delivers the signature later', async () => {
+  it('reports a slow signature in time, and delivers the signature later', async () => {
     expect(SIGN_WAIT_MS).toBeLessThan(DEFAULT_REQUEST_TIMEOUT_MSEC - 10_000);
     const participants = [0, 1, 2].map((i) => cluster.node(i).peerId).join(',');
     const holders = ['--threshold', '2', '--parties', '3', '--participants', participants];
-    await cluster.founder.json(['key', 'create', 'mcp-approve', ...holders, '--policy', 'approve']);
+    await cluster.founder.json(['key', 'create', 'mcp-slow', ...holders]);
     const client = await connect('--may', 'read,sign', '--timeout', '2500ms');
-    const call = { name: 'sign', arguments: { key: 'mcp-approve', message: TEXT } };
+    const call = { name: 'sign', arguments: { key: 'mcp-slow', message: TEXT } };
     const progress: unknown[] = [];
     const options = { onprogress: (one: unknown) => void progress.push(one) };
-    const pending = await until('operators are asked', async () => {
-      const result = documentOf(await client.callTool(call, undefined, options));
-      expect(result.status).toBe('pending');
-      return result.waitingFor?.includes(cluster.node(1).peerId) ? result : undefined;
+    const pending = await whileFrozen([cluster.node(1), cluster.node(2)], async () =>
+      documentOf(await client.callTool(call, undefined, options)),
+    );
+    expect(pending).toMatchObject({
+      status: 'pending',
+      reason: 'the holders have not finished signing',
     });
-    expect(pending.reason).toContain('pending approval');
     expect(progress).not.toEqual([]);
 
-    await cluster.node(1).json(['session', 'approve', pending.sessionId]);
     const signature = await until(
       'the signature is there',
       async () => documentOf(await client.callTool(call)).signature,
     );
-    const check = ['verify', 'mcp-approve', '--signature', signature];
+    const check = ['verify', 'mcp-slow', '--signature', signature];
     await cluster.founder.json([...check, '--hex', Buffer.from(TEXT).toString('hex')]);
-    const sessions = await cluster.node(1).get<SessionResponse[]>('/v1/sessions');
-    expect(sessions.filter(({ approval }) => approval?.key === 'mcp-approve')).toHaveLength(1);
+    const sessions = await cluster.founder.get<SessionResponse[]>('/v1/sessions');
+    expect(sessions.filter(({ kind, key }) => kind === 'sign' && key === 'mcp-slow')).toHaveLength(
+      1,
+    );
   });
 
   it('serves a client that speaks only revision 2026-07-28', async () => {

@@ -7,7 +7,6 @@ import { once } from 'node:events';
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, type Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
@@ -169,21 +168,14 @@ describe('configuration that hosts watch', () => {
 });
 
 describe('signed releases', () => {
-  it('are installed only if they were approved', async () => {
+  it('are installed only if they are signed', async () => {
     // The guide's key needs approvals by users, which test/cluster/user-approvals.test.ts covers.
-    // The shared cluster must stay without an access list, so hosts approve here.
-    await type(n1, `bzzz key create ${KEY} --threshold 3 --parties 5 --policy approve`);
+    // The shared cluster must stay without an access list, so this key needs none.
+    await type(n1, `bzzz key create ${KEY} --threshold 3 --parties 5`);
     await type(n1, steps('uses:key', { 'export release': `export ${KEY}` }));
     await type(n1, 'mkdir -p tool; echo 1.2 > tool/version');
     await type(n1, 'tar -czf tool-1.2.tar.gz tool');
     const signed = type(n1, steps('uses:sign', { '--token-file ci.login': '', release: KEY }));
-    for (const node of [n2, n3]) {
-      const { sessionId } = await until(`${node.name} is asked`, async () => {
-        const sessions = await node.get<SessionResponse[]>('/v1/sessions');
-        return sessions.find(({ key, approval }) => key === KEY && approval?.state === 'waiting');
-      });
-      await node.json(['session', 'approve', sessionId]);
-    }
     expect(await signed).toMatch(/^signature +\w{128}$/m);
     const listed = await type(n1, steps('uses:release'));
     const [, BUILD = ''] = /ucxl:\/\/n-(\w+):release@lab:tool\/1.2\/\S+\.sig$/m.exec(listed) ?? [];
@@ -202,7 +194,7 @@ describe('signed releases', () => {
     expect(await type(machine, install)).toContain('tool-1.2.tar.gz: OK');
     expect(await type(machine, 'cat tool/version')).toBe('1.2\n');
 
-    // The build host tries to release without approval.
+    // The build host tries to release without a new signature.
     await type(n1, 'echo 1.10 > tool/version; tar -czf tool-1.10.tar.gz tool');
     const alone = steps('uses:release').replaceAll('1.2', '1.10');
     await type(n1, `sha256sum tool-1.10.tar.gz > SHA256SUMS\n${alone}`);

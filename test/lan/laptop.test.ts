@@ -49,6 +49,7 @@ const SYSTEM_PATH = (process.env.PATH ?? '').split(':').filter((dir) => !/node_m
 describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client', () => {
   let lan: Lan;
   let cluster: Cluster;
+  let users: Users;
   let laptop: Host;
   let server: Host;
   let sshd: Sshd;
@@ -113,7 +114,8 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
       export npm_config_prefix=$HOME/.local npm_config_offline=true`);
     await sh(steps('laptop:install'));
 
-    const { admin } = await Users.init(cluster);
+    users = await Users.init(cluster);
+    const { admin } = users;
     await sh(`unset SSH_AUTH_SOCK XDG_STATE_HOME; mkdir -p -m 700 ~/.ssh &&
       ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519 && cp ~/.ssh/id_ed25519.pub laptop.pub`);
     const added = await sh(admin.shell(steps('laptop:user')));
@@ -312,16 +314,14 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
   });
 
   it('gets a release approved by two people, from the webhook to the audit log', async () => {
-    // This LAN has no fourth host for the guide's spare holder.
-    const filled = { attic: attic.name, '--parties 4': '--parties 3 --no-guard' };
-    const [key = '', ...tokens] = steps('team:tokens', filled).trim().split('\n');
-    await type(attic, key);
-    for (const [i, name] of ['ci', 'alice', 'bob'].entries()) {
-      await type(cluster.node(i), tokens[i] ?? '');
-      copyFileSync(join(cluster.node(i).home, `${name}.token`), file(`${name}.token`));
-    }
+    await sh(users.admin.shell('bzzz key create release --threshold 2 --parties 3 --approvals 2'));
+    const ci = await users.add('ci', '--may', 'sign:release');
+    const approvers = [];
+    for (const name of ['alice', 'bob'])
+      approvers.push(await users.add(name, '--may', 'approve:release'));
+    const request = 'bzzz sign release --file SHA256SUMS --timeout 1h --out SHA256SUMS.sig';
     await sh(`sha256sum README.md > SHA256SUMS
-      ${steps('team:request').trim()} --out SHA256SUMS.sig >release.log 2>&1 & RELEASE=$!`);
+      ${ci.shell(request)} >release.log 2>&1 & RELEASE=$!`);
 
     const body = await until('the webhook', () =>
       webhooks()
@@ -330,22 +330,24 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
         .find((line) => line.includes('"approval.pending"') && line.includes('"release"')),
     );
     const { text, requests } = JSON.parse(body);
-    expect(requests).toMatchObject([{ key: 'release', requestedBy: 'token ci', needs: 2 }]);
+    expect(requests).toMatchObject([{ key: 'release', requestedBy: 'login ci', needs: 2 }]);
     const ID = /`bzzz session approve (\w+)`/.exec(text)?.[1] ?? '';
-    for (const name of ['alice', 'bob']) {
-      await until(`${name} sees the request`, async () =>
-        (await sh(`bzzz --token-file ${name}.token session ls`)).includes(`approve ${ID}`),
-      );
+    for (const approver of approvers) {
+      expect(await sh(approver.shell('bzzz session ls'))).toContain(`approve ${ID}`);
+      expect(existsSync(file('SHA256SUMS.sig'))).toBe(false);
+      await sh(approver.shell(`bzzz session approve ${ID} --yes`));
     }
-    expect(existsSync(file('SHA256SUMS.sig'))).toBe(false);
-    await sh(steps('team:approve', { ID }));
 
     await sh(`wait $RELEASE && bzzz --token-file bzzz.tokens key export release --format pem --out release.pem &&
       bzzz verify --key release.pem --file SHA256SUMS --signature-file SHA256SUMS.sig`);
-    expect(read('release.log')).toMatch(/approved by token alice.*approved by token bob/s);
-    const { rows } = await attic.get<{ rows: AuditRow[] }>('/v1/audit?action=key.sign&key=release');
+    expect(read('release.log')).toMatch(/approved by alice.*approved by bob/s);
+    const route = '/v1/audit?action=key.sign&key=release';
+    const logs = await Promise.all(
+      cluster.nodes.map((node) => node.get<{ rows: AuditRow[] }>(route)),
+    );
+    const rows = logs.flatMap((log) => log.rows).filter(({ action }) => action === 'key.sign');
     expect(rows).toMatchObject([
-      { actor: 'token ci', details: { approvedBy: ['token alice', 'token bob'] } },
+      { actor: 'login ci', details: { approvedBy: ['login alice', 'login bob'] } },
     ]);
   });
 });

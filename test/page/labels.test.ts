@@ -121,7 +121,7 @@ describe('the labels of the web UI', () => {
       keySummary({ ...key, suite: 'tdh2', policy: 'auto', decrypts: true }),
     ]).toEqual([
       'ed25519 key that signs any message',
-      'ecdsa-p256 key that signs only X.509 certificates and future, with approval',
+      'ecdsa-p256 key that signs only X.509 certificates and future, but only after its conversion',
       'tdh2 key that decrypts any ciphertext',
     ]);
   });

@@ -1,10 +1,12 @@
 /** The tests that every data archive must pass. The archive's `expected.json` drives them. */
+
 import { createHash } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { SessionResponse as Session } from '../../src/mpc/api/responses.ts';
 import { isDecryptionSuite } from '../../src/threshold/suite-names.ts';
+import { withApprovals } from './approvals.ts';
 import { ArchivedCluster, type Expected, expectedOf, SCRIPT_PROGRAMS } from './archived-cluster.ts';
 import { until } from './cluster.ts';
 import { isMissing } from './signing-tools.ts';
@@ -145,16 +147,19 @@ export function testArchive(archive: string, options: ArchiveOptions = {}): void
     signAndVerify(0, name, 'today'),
   );
 
-  const needApproval = unrestricted.filter(({ policy }) => policy === 'approve');
-  it.each(needApproval)('signs with $name after an approval', async ({ name }) => {
-    const approve = async (): Promise<void> => {
-      const { sessionId } = await until('the others are asked', async () => {
-        const sessions = await kept.node(1).get<Session[]>('/v1/sessions');
-        return sessions.find(({ approval }) => approval?.state === 'waiting');
-      });
-      await kept.node(1).json(['session', 'approve', sessionId]);
-    };
-    await Promise.all([signAndVerify(0, name, 'please'), approve()]);
+  const unconverted = unrestricted.filter(({ policy }) => policy === 'approve');
+  it.each(unconverted)('signs with $name only after its conversion', async ({ name }) => {
+    const command = `bzzz key rules ${name} --policy auto --approvals N`;
+    for (const node of kept.nodes) {
+      const refused = await node.cli(['sign', name, '--message', 'please']);
+      expect(refused).toMatchObject({ code: 7, stderr: expect.stringContaining(command) });
+    }
+    const { findings } = await kept.node(0).get<{ findings: { id: string }[] }>('/v1/doctor');
+    expect(JSON.stringify(findings.find(({ id }) => id === 'key-unconverted'))).toContain(name);
+    // These clusters have no users, so they omit --approvals.
+    const converting = kept.node(0).json(['key', 'rules', name, '--policy', 'auto']);
+    await withApprovals(kept.nodes, name, converting);
+    await signAndVerify(0, name, 'please');
   });
 
   const retired = keys.filter(({ status }) => status === 'retired');

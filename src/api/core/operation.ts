@@ -43,8 +43,6 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly grant: Grant;
   /** Names the caller to other hosts, such as `token alice`. It gives no rights. */
   readonly caller: string;
-  /** The Unix users who may be behind a local caller. Empty for a token. */
-  readonly users: readonly string[];
 }
 
 /** Overrides and additions for an audit event. */

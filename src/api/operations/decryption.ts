@@ -43,7 +43,7 @@ function clientOf(
   call: Call<unknown, Pick<Caller, 'timeoutMs'> & { readonly label?: string }>,
   names: readonly string[] | undefined,
 ): Caller {
-  const { grant, caller, users, operationId, signal, body } = call;
+  const { grant, caller, operationId, signal, body } = call;
   const keyIds = names?.flatMap((name) => {
     try {
       return node.party.findKey(name).keyId;
@@ -58,14 +58,13 @@ function clientOf(
     if (named.length === 0) throw wrongKey(names?.join(' or ') ?? '');
     return coveredKeys(grant, named, body.label);
   };
-  return { permit, requestedBy: caller, operationId, users, timeoutMs: body.timeoutMs, signal };
+  return { permit, requestedBy: caller, operationId, timeoutMs: body.timeoutMs, signal };
 }
 
-const sourceOf = ({ key, requestId, decisions: reported }: Decrypted) => ({
+const sourceOf = ({ key, requestId }: Decrypted) => ({
   key: key.name,
   keyId: key.keyId,
   requestId,
-  ...(reported.length === 0 ? {} : { decisions: reported }),
 });
 
 /** Audit events copy these fields from a result, and never the plaintext. */

@@ -88,7 +88,6 @@ async function openIssuer(
     const {
       body: { meta, timeoutMs },
       caller: requestedBy,
-      users,
       operationId,
       signal,
     } = call;
@@ -97,7 +96,7 @@ async function openIssuer(
     const draft = draftLeaf(key, path, request, newSerial(systemRandom), now);
     const { message, certificate } = draft;
     const { signature, messageHash } = await party.sign(
-      { key: key.keyId, message, fresh: true, meta, timeoutMs, requestedBy, users, operationId },
+      { key: key.keyId, message, fresh: true, meta, timeoutMs, requestedBy, operationId },
       signal,
     );
     return {

@@ -404,7 +404,6 @@ export const sign = operation({
       meta: body?.meta ?? query.meta,
       timeoutMs: body?.timeoutMs ?? query.timeoutMs,
       requestedBy: call.caller,
-      users: call.users,
       operationId: call.operationId,
     };
     return useEvidence(node, body?.evidence ?? query.evidence, (guarded) =>

@@ -74,7 +74,6 @@ const revoke = operation({
     const { list, storedOn } = await useEvidence(node, body.evidence, ({ evidence }) => {
       const caller = {
         requestedBy: call.caller,
-        users: call.users,
         operationId: call.operationId,
         ...(evidence && { evidence }),
         ...(body.meta && { meta: body.meta }),

@@ -6,13 +6,8 @@
  */
 
 import { z } from 'zod';
-import { checkScope } from '../../auth/scope.ts';
-import { flagParam } from '../../base/api-input.ts';
 import { text } from '../../base/api-schemas.ts';
-import type { KeyId, RequestId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { toHex } from '../../base/bytes.ts';
-import { field } from '../../base/codec.ts';
 import { denyRequest } from '../../mpc/api/requests.ts';
 import * as s from '../../mpc/api/responses.ts';
 import { MAX_TOKEN_LENGTH } from '../../mpc/protocols/dkg/enrollment-token.ts';
@@ -22,18 +17,10 @@ import { memberParty } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { loginRequired } from './approvals.ts';
 
-/**
- * Returns the id of the session to approve or deny. If the session proposes a key change, such as
- * new share holders, only the daemon's owner may decide. Approving a change is as powerful as
- * making it.
- * @throws UNAUTHORISED, NOT_FOUND, CONFLICT.
- */
-function authorizeDecision(node: Node, { params: { id = '' }, grant }: Call): string {
+/** Returns the id of the key change to approve or deny. @throws UNAUTHORISED. */
+function changeId(node: Node, { params: { id = '' } }: Call): string {
   if (node.pendingRequests.isWaiting(id)) throw loginRequired();
-  if (grant === 'owner') return id;
-  const { sessionId, change } = node.party.sessions.get(id);
-  if (change !== undefined) checkScope('owner', grant, 'approving or denying a key change');
-  return sessionId;
+  return id;
 }
 
 const listEnrollments = operation({
@@ -81,32 +68,6 @@ const getSession = operation({
   },
 });
 
-const getSessionMessage = operation({
-  summary: 'Get the message of a signing request, if this host still has it',
-  scope: 'approve',
-  budget: API_BUDGETS.read,
-  retry: 'always',
-  trust: { oneHost: 'ownState' },
-  auditRead: 'session.message',
-  response: s.content,
-  run: ({ node }, { params }) => {
-    const { message, shown } = node.party.sessions.content(params.id ?? '');
-    return { message: toHex(message), shown: shown === undefined ? null : toHex(shown) };
-  },
-});
-
-const reviewSession = operation({
-  summary: 'Get the decoded fields of a message that is waiting to be signed',
-  // The scope `read` is not enough, because the details contain the message itself.
-  scope: 'approve',
-  budget: API_BUDGETS.read,
-  retry: 'always',
-  trust: { oneHost: 'ownState' },
-  auditRead: 'session.review',
-  response: s.review,
-  run: ({ node }, { params }) => node.party.sessions.review(params.id ?? ''),
-});
-
 const cancelSession = operation({
   summary: 'Cancel a session that this host proposed, or a stuck key creation',
   scope: 'operate',
@@ -116,62 +77,39 @@ const cancelSession = operation({
   audit: 'session.cancel',
   whileStalled: true,
   response: s.session,
-  run: ({ node }, { params, caller }) => node.party.sessions.cancel(params.id ?? '', caller),
+  run: ({ node }, { params }) => node.party.sessions.cancel(params.id ?? ''),
 });
 
 const approveSession = operation({
-  summary: 'Approve a signing request or key change on behalf of this host',
-  scope: 'approve',
+  summary: 'Approve a key change on behalf of this host',
+  // Approving a change is as powerful as making it.
+  scope: 'owner',
   budget: API_BUDGETS.session,
   retry: 'if-unsent',
   trust: { oneHost: 'action' },
   audit: 'session.approve',
-  // These are query parameters because released clients send this request without a body.
   query: z.strictObject({
     reason: reasonSchema.optional().meta({ description: 'Reason to show to the requester' }),
-    distinct: flagParam.meta({
-      description: 'Refuse if another host has an approval from a token with the same name',
-    }),
   }),
   response: s.session,
   run: ({ node }, call) => {
-    const { reason = '', distinct: isDistinct } = call.query;
-    const approval = { by: call.caller, reason, isDistinct };
-    return node.party.sessions.approve(authorizeDecision(node, call), approval);
+    const approver = { by: call.caller, reason: call.query.reason ?? '' };
+    return node.party.sessions.approve(changeId(node, call), approver);
   },
 });
 
-const requestIdentity = z
-  .strictObject({
-    keyId: field.hash<KeyId>(),
-    requestId: field.hash<RequestId>(),
-    requester: field.peerId,
-    askId: z
-      .string()
-      .regex(/^[0-9a-f]{1,32}$/)
-      .optional(),
-  })
-  .meta({
-    description:
-      'These fields of the session, from another host. If the request is not pending here, the denial is stored for its arrival, and the response is 404 with `details.recorded`.',
-  });
-
 const denySession = operation({
-  summary: 'Deny a signing request or key change and send the reason to the requester',
-  scope: 'approve',
+  summary: 'Deny a key change and send the reason to the requester',
+  scope: 'owner',
   budget: API_BUDGETS.session,
   retry: 'if-unsent',
   trust: { oneHost: 'action' },
   audit: 'session.deny',
   whileStalled: true,
-  body: denyRequest.extend({ request: requestIdentity.optional() }),
+  body: denyRequest,
   response: s.session,
-  run: ({ node }, call) => {
-    const { reason, request } = call.body;
-    // A request identity never denotes a key change.
-    const id = request === undefined ? authorizeDecision(node, call) : (call.params.id ?? '');
-    return node.party.sessions.deny(id, reason, call.caller, request);
-  },
+  run: ({ node }, call) =>
+    node.party.sessions.deny(changeId(node, call), call.body.reason, call.caller),
 });
 
 export const sessionRoutes = {
@@ -180,8 +118,6 @@ export const sessionRoutes = {
   'POST /v1/sessions/join': { operation: joinEnrollment },
   'GET /v1/sessions': { operation: listSessions },
   'GET /v1/sessions/:id': { operation: getSession },
-  'GET /v1/sessions/:id/message': { operation: getSessionMessage },
-  'GET /v1/sessions/:id/review': { operation: reviewSession },
   'POST /v1/sessions/:id/cancel': { operation: cancelSession },
   'POST /v1/sessions/:id/approve': { operation: approveSession },
   'POST /v1/sessions/:id/deny': { operation: denySession },

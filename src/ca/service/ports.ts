@@ -14,7 +14,6 @@ import type { ManagedKey } from '../types.ts';
 /** The client behind a signature. The CA's own messages have none. */
 export interface Caller {
   readonly requestedBy?: string;
-  readonly users?: readonly string[];
   readonly operationId?: string | undefined;
   readonly evidence?: Evidence;
   readonly meta?: string;

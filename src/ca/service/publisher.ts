@@ -137,10 +137,9 @@ export class Publisher {
     return serials.every((serial) => isLasting(newest?.entries.get(serial), key, from));
   }
 
-  /** Adds the same caller's waiting serials, unless a person must sign or approve each request. */
+  /** Adds the same caller's waiting serials, unless a person must sign each request. */
   #batch(request: RevokeRequest): RevokeRequest {
-    const { guard, policy } = this.#state.key;
-    if (guard !== undefined || policy === 'approve') return request;
+    if (this.#state.key.guard !== undefined) return request;
     const { requestedBy, meta } = request.caller;
     const others = [...this.#waiting]
       .filter(({ caller }) => caller.requestedBy === requestedBy && caller.meta === meta)

@@ -7,7 +7,21 @@ import { toHex } from '../../base/bytes.ts';
 import type { Pending } from '../../client/approver/requests.ts';
 import type { Review } from '../../client/approver/review.ts';
 import { ECDSA_HASHES } from '../../formats/types.ts';
-import type { ApprovalView, SessionResponse } from '../../mpc/api/responses.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
+
+/** The summary of a request that this client has decoded for an approver. */
+export interface ApprovalView
+  extends Pick<SessionResponse, 'hash' | 'path' | 'meta' | 'requestedBy'> {
+  readonly state: 'waiting';
+  readonly key: string;
+  readonly requester: string;
+  /** SHA-256. For a decryption, which has no message, this is the request's ID. */
+  readonly messageHash: string;
+  readonly messageSize: number;
+  readonly what: Review['what'];
+}
+
+export type ShownSession = SessionResponse & { readonly approval?: ApprovalView };
 
 export function sessionOf({ view, request }: Pending): SessionResponse {
   const { subject, via, user } = request;
@@ -41,7 +55,7 @@ export function sessionOf({ view, request }: Pending): SessionResponse {
   };
 }
 
-/** Adds the summary for an approver. It has no purpose, because an approval does not cover that. */
+/** Adds the summary for an approver. */
 export function reviewedSession(
   review: Review,
 ): SessionResponse & { readonly approval: ApprovalView } {
@@ -50,7 +64,6 @@ export function reviewedSession(
   const approval = {
     state: 'waiting',
     key: review.view.key.name,
-    purpose: '',
     requester,
     requestedBy,
     messageHash,

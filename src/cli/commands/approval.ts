@@ -1,6 +1,6 @@
 /**
- * The confirmation prompt of `session approve`. On a terminal, it shows the signing request or key
- * change and asks the operator to confirm.
+ * The confirmation prompt of `session approve`. On a terminal, it shows the key change or the user's
+ * request, and asks for confirmation.
  * @module
  */
 
@@ -15,9 +15,7 @@ import { writeOutput } from '../terminal/output-file.ts';
 import { visible } from '../terminal/text.ts';
 import { approvePrompt } from './prompts.ts';
 import { shortId } from './texts/approval-text.ts';
-import { detailsText, fetchDetails, fetchReview } from './texts/details-text.ts';
 import { changeText } from './texts/key-changes.ts';
-import { signingText } from './texts/sessions-text.ts';
 
 export interface ApproveOptions {
   readonly yes?: string | true;
@@ -40,28 +38,8 @@ export async function writeMessage(
   context.inform(`wrote the data that was hashed for the message to ${visible(out)}.shown`);
 }
 
-const getSession = (client: ControlClient, id: string): Promise<SessionResponse> =>
-  client.invoke('GET /v1/sessions/:id', { params: { id } });
-
 /**
- * Returns the current session of a request, given the ID of any of its sessions. A session is one
- * run of the signing protocol. A long wait for approval spans several sessions.
- */
-export async function currentSession(client: ControlClient, id: string): Promise<SessionResponse> {
-  const session = await getSession(client, id);
-  if (session.kind !== 'sign' || session.approval?.state === 'waiting') return session;
-  try {
-    return await getSession(client, (await fetchReview(client, session.sessionId)).sessionId);
-  } catch (thrown) {
-    const { code } = toBzzzError(thrown);
-    // No later session is running, or the daemon is an older release that lacks the route.
-    if (code === 'CONFLICT' || code === 'NOT_FOUND') return session;
-    throw thrown;
-  }
-}
-
-/**
- * Describes the request for the operator.
+ * Describes the key change for the operator.
  * @throws CONFLICT if the session needs no approval on this host.
  */
 async function requestText(
@@ -69,12 +47,8 @@ async function requestText(
   client: ControlClient,
   session: SessionResponse,
 ): Promise<string> {
-  const { sessionId, state, change, approval } = session;
+  const { sessionId, state, change } = session;
   const nameOf = await fetchNames(context, client);
-  if (approval?.state === 'waiting') {
-    const details = await fetchDetails(client, sessionId);
-    return signingText(approval, nameOf) + detailsText(details, context.columns);
-  }
   const isOpen = change?.state === 'open' || change?.state === 'agreed';
   if (isOpen && (change.answer === 'waiting' || change.answer === 'denied')) {
     return changeText(context, session, nameOf);
@@ -105,14 +79,14 @@ export async function confirmApproval(
   if (typeof yes === 'string' || context.json || !context.interactive) {
     const name = yes === true ? undefined : yes;
     const loss = await approvePrompt(client, id).catch((thrown: unknown) => {
-      // A token that may not read the request cannot approve a retirement either.
+      // The approval itself then fails, with an error that names the right cause.
       if (toBzzzError(thrown).code !== 'UNAUTHORISED') throw thrown;
     });
     if (loss?.retires) await requireName(context, name, loss);
     else if (loss) await confirmLoss(context, name, async () => loss);
     return id;
   }
-  const session = await currentSession(client, id);
+  const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
   const { sessionId, change } = session;
   // Other operators were quicker, so nothing is left to confirm.
   if (change?.state === 'done') return sessionId;
@@ -126,8 +100,7 @@ export async function confirmApproval(
 
 /** Asks about a request that has just been displayed. @throws BAD_USAGE if the user declines. */
 export async function askToApprove(context: Context, session: SessionResponse): Promise<void> {
-  const { sessionId, approval, change } = session;
-  const key = (approval ?? change)?.key ?? '';
+  const { sessionId, change, key = change?.key ?? '' } = session;
   const use = session.kind === 'decrypt' ? 'Allow this decryption with' : 'Sign this with';
   const action = change === undefined ? use : 'Approve this change to';
   context.io.err.write(`${action} key ${visible(key)}? [y/N] `);

@@ -17,8 +17,8 @@ import {
   GUARD,
   type GuardOptions,
   guardOf,
-  NAMED_TOKENS,
-  POLICY,
+  namedTokensOption,
+  policyOption,
   type RuleOptions,
   ruleList,
 } from '../terminal/key-options.ts';
@@ -105,7 +105,7 @@ function rulesOf({
   };
   if (Object.keys(rules).length > 0) return rules;
   throw new BzzzError('BAD_USAGE', 'no change specified', {
-    hint: 'specify --requester, --policy, --max-message, --max-rate, --named-tokens, --guard, --approvals or --allow; see `bzzz key show`',
+    hint: 'specify --requester, --max-message, --max-rate, --guard, --approvals or --allow; see `bzzz key show`',
   });
 }
 
@@ -159,7 +159,7 @@ on either the old or the new epoch when they reconnect.`,
     );
   key
     .command('rules')
-    .description('Change the requesters, signing rules, approval policy or limits of a key')
+    .description('Change the requesters, signing rules, approvals or limits of a key')
     .examples(
       'bzzz key rules release --guard',
       'bzzz key rules release --approvals 2',
@@ -177,9 +177,9 @@ on either the old or the new epoch when they reconnect.`,
     )
     .option('--max-message <bytes>', 'Maximum message size, or `none`')
     .option('--max-rate <n>', 'Maximum requests per minute for each requester, or `none`')
-    .option('--policy <policy>', POLICY)
-    .option('--named-tokens', NAMED_TOKENS)
-    .option('--no-named-tokens', 'Accept requests from all clients again')
+    .addOption(policyOption())
+    .addOption(namedTokensOption())
+    .option('--no-named-tokens', 'Convert a key that accepts only named tokens')
     .addHelpText('after', '\nA threshold and a majority of the holders must approve the change.')
     .action(
       act<RulesOptions>((context, options, [name = '']) =>

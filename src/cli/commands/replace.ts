@@ -7,18 +7,17 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { counted } from '../../base/counted.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
 import type { RecoveryLine } from '../../mpc/protection/recovery-list.ts';
 import { isUnderway } from '../../mpc/replacement/underway.ts';
 import type { DataLoss } from '../../schemas/schemas.ts';
-import { allHosts, askAll } from '../terminal/all-hosts.ts';
+import { allHosts, askAll, askEach, type HostResponse } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { refuseOptions } from '../terminal/option-rules.ts';
-import { denyOnAll } from './approval-hosts.ts';
 import { lostFilesText } from './content/unreadable.ts';
 import { type DepartureFlags, riskText, warnOfLoss, withHandover } from './departure.ts';
 import { unconfirmedText } from './texts/key-changes.ts';
@@ -74,6 +73,28 @@ const lossesText = async (
   (await riskText(client, oldHostsOf(plan), force));
 
 type Outcome = ReplacementView & { readonly loss?: DataLoss | undefined };
+
+/**
+ * Sends a denial to every host.
+ * @throws unless it succeeded on all of them, because the others could still approve.
+ */
+async function denyOnAll<T>(
+  context: Context,
+  deny: (client: ControlClient) => Promise<T>,
+): Promise<HostResponse<T>> {
+  const { responses, failures } = await askEach(await allHosts(context), deny);
+  const [first] = responses;
+  if (first !== undefined && failures.length === 0) return first;
+  const cause = failures[0]?.value;
+  if (cause === undefined || first === undefined) throw cause;
+  const names = (all: readonly HostResponse<unknown>[]) => all.map(({ client }) => client.name);
+  const reasons = failures.map(({ client, value }) => `${client.name}: ${errorText(value)}`);
+  throw new BzzzError(cause.code, `the request was not denied on ${names(failures).join(', ')}`, {
+    why: `${reasons.join('; ')}; it was denied on ${names(responses).join(', ')}`,
+    hint: 'the request can still be approved there; repeat the command, or ask their operators to deny it',
+    details: { denied: names(responses), notDenied: names(failures) },
+  });
+}
 
 const needsApproval = ({ requested, keys, additions }: ReplacementView): boolean =>
   !requested || additions !== undefined || keys.some(({ answer }) => answer === 'waiting');
@@ -166,7 +187,7 @@ async function reportWaitingRemovals(
 
 /** @returns the exit code. */
 async function deny(context: Context, hosts: Hosts, reason: string): Promise<number> {
-  const [{ client, value: view }] = await denyOnAll(context, async (one) => {
+  const { client, value: view } = await denyOnAll(context, async (one) => {
     const params = { id: (await fetchPlan(one, hosts)).id };
     return one.invoke('POST /v1/replacements/:id/deny', { params, json: { reason } });
   });

@@ -5,9 +5,10 @@
  */
 
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { DecisionView, SessionResponse } from '../../mpc/api/responses.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
-import { allHosts, askAll } from '../terminal/all-hosts.ts';
+import type { ShownSession } from '../approver/session-view.ts';
+import { allHosts, askAll, type HostResponse } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -16,22 +17,43 @@ import { eventLine } from '../terminal/event-text.ts';
 import { type Command, pathOf } from '../terminal/examples.ts';
 import { fetchNames, type NameLookup, streamNames } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
-import { type ApproveOptions, confirmApproval, writeMessage } from './approval.ts';
-import { denySession, hostToApprove, hostToCancel, mergeSessions } from './approval-hosts.ts';
+import { type ApproveOptions, confirmApproval } from './approval.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 import { userApprovals } from './load-user-approvals.ts';
 import { pendingReplacementsText } from './replace.ts';
-import { fetchDetails } from './texts/details-text.ts';
-import { sessionsText, sessionText } from './texts/sessions-text.ts';
+import { sessionsText, sessionText, waitsForYou } from './texts/sessions-text.ts';
 import type { UserApprovals } from './user-approvals.ts';
 
-/**
- * Users cannot approve for a host. Its unverified description of a message is dropped, so that it
- * cannot pass for a request that this client has decoded.
- */
-function forUser({ approval: _unverified, ...session }: SessionResponse): SessionResponse {
+/** Drops a host's `approval`, which could pass for a request that this client has decoded. */
+function forUser({ approval: _unverified, ...session }: ShownSession): SessionResponse {
   if (/^[\da-f]{64}$/.test(session.sessionId)) return session;
   throw new BzzzError('BAD_MESSAGE', 'the host sent a session with an invalid ID');
+}
+
+/** Merges the hosts' lists, newest first. A key change is taken from a host on which it is pending. */
+function mergeSessions(
+  lists: readonly HostResponse<readonly SessionResponse[]>[],
+): readonly SessionResponse[] {
+  const merged = new Map<string, SessionResponse>();
+  for (const session of lists.flatMap(({ value }) => value)) {
+    const known = merged.get(session.sessionId);
+    if (known === undefined || (waitsForYou(session) && !waitsForYou(known)))
+      merged.set(session.sessionId, session);
+  }
+  const all = [...merged.values()];
+  if (lists.length === 1) return all;
+  return all.sort((a, b) => Date.parse(b.createdAt) - Date.parse(a.createdAt));
+}
+
+/** Among several hosts, returns the one that started a session, or else the first that knows it. */
+async function hostOf(context: Context, id: string): Promise<ControlClient> {
+  const clients = await allHosts(context);
+  if (clients.length === 1) return context.client({ waitForStart: true });
+  const all = await askAll(context, clients, async (client) => {
+    const { initiator } = await client.invoke('GET /v1/sessions/:id', { params: { id } });
+    return initiator === (await client.invoke('GET /v1/status')).peerId;
+  });
+  return (all.find(({ value }) => value) ?? all[0]).client;
 }
 
 async function listForUser(context: Context, user: UserApprovals): Promise<void> {
@@ -48,7 +70,7 @@ async function listForUser(context: Context, user: UserApprovals): Promise<void>
     }
   });
   context.result(
-    [...requests, ...mergeSessions(lists).map(({ value }) => value)],
+    [...requests, ...mergeSessions(lists)],
     (sessions) => sessionsText(context, sessions, user.nameOf, Date.now(), details, requests),
     (sessions) => sessions.map(({ sessionId }) => sessionId),
   );
@@ -59,22 +81,15 @@ async function list(context: Context): Promise<void> {
   if (user !== undefined) return listForUser(context, user);
   const hosts = await allHosts(context);
   const lists = await askAll(context, hosts, (client) => client.invoke('GET /v1/sessions'));
-  const all = mergeSessions(lists);
   const nameOf = await namesFor(context, lists[0].client);
-  const details = new Map<string, readonly Detail[]>();
-  for (const { client, value } of context.json || context.quiet ? [] : all) {
-    if (value.approval?.state !== 'waiting') continue;
-    details.set(value.sessionId, await fetchDetails(client, value.sessionId));
-  }
   const replacements = await pendingReplacementsText(
     context,
     lists.map(({ client }) => client),
   );
   const members = await memberChangesText(context, lists[0].client);
   context.result(
-    all.map(({ value }) => value),
-    (sessions) =>
-      sessionsText(context, sessions, nameOf, Date.now(), details) + replacements + members,
+    mergeSessions(lists),
+    (sessions) => sessionsText(context, sessions, nameOf, Date.now()) + replacements + members,
     (sessions) => sessions.map(({ sessionId }) => sessionId),
   );
 }
@@ -105,23 +120,21 @@ async function show(
   session: SessionResponse,
 ): Promise<void> {
   const nameOf = await namesFor(context, client);
-  const isPending = session.approval?.state === 'waiting' && !context.json && !context.quiet;
-  const details = isPending ? await fetchDetails(client, session.sessionId) : [];
-  context.result(session, (s) => sessionText(context, s, nameOf, details));
+  context.result(session, (s) => sessionText(context, s, nameOf));
 }
+
+const onlyForUsers = (option: string): BzzzError =>
+  new BzzzError('BAD_USAGE', `${option} applies only to requests for keys with --approvals`, {
+    hint: `omit ${option}, or log in as one of the key's approvers`,
+  });
 
 async function inspect(context: Context, id: string, out: string | undefined): Promise<void> {
   const user = await userApprovals(context);
   const pending = await (out === undefined ? user?.find(id) : user?.get(id));
   if (user && pending) return user.show(pending, out);
-  const client = await hostToApprove(context, id);
+  if (out !== undefined) throw onlyForUsers('--out');
+  const client = await hostOf(context, id);
   const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
-  if (out !== undefined) {
-    const params = { id: session.sessionId };
-    const { message, shown } = await client.invoke('GET /v1/sessions/:id/message', { params });
-    const attached = shown === null ? undefined : Buffer.from(shown, 'hex');
-    await writeMessage(context, out, Buffer.from(message, 'hex'), attached);
-  }
   await show(context, client, user ? forUser(session) : session);
 }
 
@@ -129,7 +142,7 @@ async function cancel(context: Context, id: string): Promise<void> {
   const user = await userApprovals(context);
   const pending = await user?.find(id);
   if (user && pending) return user.deny(pending, id, 'canceled');
-  const client = await hostToCancel(context, id);
+  const client = await hostOf(context, id);
   const session = await client.invoke('POST /v1/sessions/:id/cancel', { params: { id } });
   const isOwn = async (): Promise<boolean> =>
     session.initiator === (await client.invoke('GET /v1/status')).peerId;
@@ -147,37 +160,19 @@ async function cancel(context: Context, id: string): Promise<void> {
 async function deny(context: Context, id: string, reason: string): Promise<void> {
   const user = await userApprovals(context);
   if (user) return user.deny(await user.get(id), id, reason);
-  const [first, ...others] = await denySession(context, id, reason);
-  // Each host responds before it hears of the other denials.
-  const decisions = [first, ...others].flatMap(({ value }) => value.decisions ?? []);
-  const byHost = new Map(decisions.toSorted(deniedLast).map((one) => [one.peerId, one]));
-  const merged = byHost.size === 0 ? {} : { decisions: [...byHost.values()] };
-  await show(context, first.client, { ...first.value, ...merged });
+  const client = await context.client({ waitForStart: true });
+  const call = { params: { id }, json: { reason } };
+  await show(context, client, await client.invoke('POST /v1/sessions/:id/deny', call));
 }
-
-const deniedLast = (a: DecisionView, b: DecisionView): number =>
-  Number(a.state === 'denied') - Number(b.state === 'denied');
 
 async function approve(context: Context, id: string, options: ApproveOptions): Promise<void> {
   const user = await userApprovals(context);
   if (user) return user.approve(await user.get(id), id, options);
-  if (options.file !== undefined) {
-    throw new BzzzError('BAD_USAGE', '--file applies only to requests for keys with --approvals', {
-      hint: 'omit --file, and compare the hash in `bzzz session show ID` with your copy',
-    });
-  }
-  const client = await hostToApprove(context, id);
+  if (options.file !== undefined) throw onlyForUsers('--file');
+  const client = await context.client({ waitForStart: true });
   const params = { id: await confirmApproval(context, client, id, options.yes) };
-  const send = (distinct: 1 | undefined): Promise<SessionResponse> =>
-    client.invoke('POST /v1/sessions/:id/approve', {
-      params,
-      query: { reason: options.reason, distinct },
-    });
-  const session = await send(1).catch((thrown: unknown) => {
-    // Older releases reject the parameter.
-    if (toBzzzError(thrown).code === 'BAD_REQUEST') return send(undefined);
-    throw thrown;
-  });
+  const query = { reason: options.reason };
+  const session = await client.invoke('POST /v1/sessions/:id/approve', { params, query });
   const { change } = session;
   const isAgreed = change?.state === 'agreed' || change?.state === 'done';
   if (isAgreed && change.after === null) {
@@ -199,7 +194,7 @@ function addApproveAndDeny(parent: Command, act: Act): void {
   const prefix = `bzzz ${pathOf(parent)}`.trim();
   parent
     .command('approve')
-    .description('Approve a signing request or key change (prompts only on a terminal)')
+    .description("Approve a user's request or a key change (prompts only on a terminal)")
     .examples(`${prefix} approve 5f0c2b9a41d3e877`)
     .argument('<id>', 'Session ID or a unique prefix')
     .option(
@@ -211,7 +206,7 @@ function addApproveAndDeny(parent: Command, act: Act): void {
     .action(act<ApproveOptions>((context, options, [id = '']) => approve(context, id, options)));
   parent
     .command('deny')
-    .description('Deny a request or key change on this host, or on all hosts of a token file')
+    .description("Deny a user's request or a key change")
     .examples(`${prefix} deny 5f0c2b9a41d3e877 --reason untested`)
     .argument('<id>', 'Session ID or a unique prefix')
     .option('--reason <text>', 'Reason to show to the requester', '')
@@ -236,7 +231,7 @@ export function addSessions(program: Command, act: Act): void {
       'bzzz session show 5f0c2b9a41d3e877 --out message',
     )
     .argument('<id>', 'Session ID or a unique prefix')
-    .option('--out <file>', 'Write the message to be signed to a new file')
+    .option('--out <file>', 'Write the message to be signed to a new file (keys with --approvals)')
     .action(act<{ out?: string }>((context, { out }, [id = '']) => inspect(context, id, out)));
   addEventFilter(
     session

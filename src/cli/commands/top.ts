@@ -15,7 +15,6 @@ import { refuseOptions } from '../terminal/option-rules.ts';
 import { Screen } from '../terminal/screen.ts';
 import { visible } from '../terminal/text.ts';
 import { userApprovals } from './load-user-approvals.ts';
-import { fetchAllDetails } from './texts/details-text.ts';
 import { type Decoded, overviewScreen, overviewText, type TopView } from './texts/overview-text.ts';
 import { waitsForYou } from './texts/sessions-text.ts';
 import type { UserApprovals } from './user-approvals.ts';
@@ -60,7 +59,7 @@ async function follow(context: Context, find: string | undefined, everyMs: numbe
   const user = await userApprovals(onScreen);
   try {
     for (;;) {
-      const fetch = (): Promise<Snapshot> => snapshot(context, client, user, find, last?.decoded);
+      const fetch = (): Promise<Snapshot> => snapshot(context, client, user, find);
       last = await (last === undefined ? fetch() : client.refresh(fetch));
       const { overview, decoded } = last;
       screen.show((size) =>
@@ -76,20 +75,14 @@ async function follow(context: Context, find: string | undefined, everyMs: numbe
 }
 
 async function snapshot(
-  { json, quiet }: Context,
+  { quiet }: Context,
   client: ControlClient,
   user: UserApprovals | undefined,
   find: string | undefined,
-  known: Decoded = new Map(),
 ): Promise<Snapshot> {
   const overview = await client.invoke('GET /v1/overview', { query: { find } });
   if (user !== undefined && !quiet) return withUserApprovals(overview, user);
-  const pending = json || quiet ? [] : overview.questions;
-  const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
-  // The message of a signing request never changes, so fetch the decoded messages again only when a
-  // new request awaits approval.
-  const decoded = ids.every((id) => known.has(id)) ? known : await fetchAllDetails(client, ids);
-  return { overview, decoded };
+  return { overview, decoded: new Map() };
 }
 
 /** Adds the requests that wait for the user on any host, as `session ls` lists them. */
@@ -118,7 +111,7 @@ export function addTop(program: Command, act: Act): void {
     .addHelpText(
       'after',
       `
-A user sees the requests that wait for them on any host. A host's operator sees the requests,
+A user sees the requests that wait for them on any host. A host's operator sees the
 key changes and membership changes that wait for that host.`,
     )
     .action(act<TopOptions>(top));

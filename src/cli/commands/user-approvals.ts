@@ -20,9 +20,8 @@ import {
 import { type Review, reviewRequest } from '../../client/approver/review.ts';
 import type { Login } from '../../client/node/login.ts';
 import { PENDING_ID_DIGITS } from '../../mpc/api/approval-schemas.ts';
-import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
-import { reviewedSession, sessionOf } from '../approver/session-view.ts';
+import { reviewedSession, type ShownSession, sessionOf } from '../approver/session-view.ts';
 import { allHosts, warnSkipped } from '../terminal/all-hosts.ts';
 import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
@@ -55,13 +54,13 @@ export class UserApprovals {
   async list(
     details: Map<string, readonly Detail[]>,
     onSkipped = (host: string, error: unknown): void => warnSkipped(this.#context, host, error),
-  ): Promise<{ readonly sessions: SessionResponse[]; readonly skipped: string[] }> {
+  ): Promise<{ readonly sessions: ShownSession[]; readonly skipped: string[] }> {
     const context = this.#context;
     const { requests, failures } = await this.#listing();
     for (const { name, error } of failures) onSkipped(name, error);
     const skipped = failures.map(({ name }) => name);
     const { user } = await this.#login.signer();
-    const sessions: SessionResponse[] = [];
+    const sessions: ShownSession[] = [];
     for (const id of this.#reviews.keys())
       if (!requests.some(({ view }) => view.id === id && view.state === 'waiting'))
         this.#reviews.delete(id);
@@ -155,7 +154,7 @@ export class UserApprovals {
     return listing;
   }
 
-  #print(session: SessionResponse, details: readonly Detail[] = []): void {
+  #print(session: ShownSession, details: readonly Detail[] = []): void {
     this.#context.result(session, () => sessionText(this.#context, session, this.nameOf, details));
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Tracks signing requests that outlive an MCP tool call. Operators may take hours to approve a
+ * Tracks signing requests that outlive an MCP tool call. Users may take hours to approve a
  * request, but MCP clients time out after a minute, so a tool call returns "pending" before the
  * client times out. The request stays open at the daemon, and a later call with the same arguments
  * collects its result.
@@ -12,7 +12,6 @@ import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import type { SessionResponse, SignResponse } from '../../mpc/api/responses.ts';
-import { isWaiting } from '../commands/texts/approval-text.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** The default wait of one call. With LOOKUP_MS, it stays below the official SDK's 60 s timeout. */
@@ -34,7 +33,7 @@ const LOOKUP_MS = 5_000;
 const SLACK_MS = 5_000;
 
 const CALL_AGAIN =
-  'call sign again with the same key and message; the request stays open, and operators are not asked twice';
+  'call sign again with the same key and message; the request stays open, and approvers are not asked twice';
 
 interface Arguments {
   readonly key: string;
@@ -59,7 +58,7 @@ export interface PendingSignature {
   readonly reason: string;
   readonly next: string;
   readonly sessionId?: string;
-  /** The users or hosts that have not decided yet. */
+  /** The users that have not decided yet. */
   readonly waitingFor?: readonly string[];
 }
 
@@ -67,7 +66,7 @@ const sha256 = (text: string): string => createHash('sha256').update(text).diges
 
 const tooMany = (): BzzzError =>
   new BzzzError('BUSY', `too many pending signing requests (the limit is ${MAX_PENDING})`, {
-    hint: 'ask an operator to approve or deny the requests listed by `bzzz session ls`',
+    hint: 'ask the approvers to approve or deny the requests listed by `bzzz session ls`',
   });
 
 /** Finds a request that waits for approval by users, and so has no session on a host yet. */
@@ -200,9 +199,6 @@ export class McpSignRequests {
         (one.key === key || one.keyId?.startsWith(key) === true),
     );
     if (session === undefined) return { reason: 'the signature is not ready yet' };
-    const { sessionId, waitingFor = [] } = session;
-    if (!isWaiting(session)) return { reason: 'the holders have not finished signing', sessionId };
-    const approve = `bzzz session approve ${sessionId.slice(0, 16)}`;
-    return { reason: `pending approval: operators must run \`${approve}\``, sessionId, waitingFor };
+    return { reason: 'the holders have not finished signing', sessionId: session.sessionId };
   }
 }

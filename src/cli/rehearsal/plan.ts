@@ -2,12 +2,14 @@
  * Decides which keys a rehearsal can recover, and how it may test each of them. Pure.
  * @module
  */
+
 import { type SnapshotKey, usableSet } from '../../backup/snapshot/contents.ts';
 import { planKeyRecovery } from '../../backup/snapshot/restore-keys.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { counted, joinNames } from '../../base/counted.ts';
 import { persistentHolders } from '../../mpc/certificate/consents.ts';
+import { needsConversion } from '../../mpc/policy/removed-rules.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 
 /** The only message that a rehearsal signs. It is valid in no format, and is not a hash. */
@@ -58,13 +60,12 @@ type Rules = Pick<KeyInfo, 'ca' | 'guard' | 'policy' | 'allow' | 'limits' | 'req
 
 /** Returns the rule that forbids the holders to use a key for a test, if there is one. */
 export function ruleAgainstTest(key: Rules, hosts: readonly PeerId[]): string | undefined {
-  const { namedTokens = false, messageBytes = TEST_MESSAGE.length } = key.limits ?? {};
+  const { messageBytes = TEST_MESSAGE.length } = key.limits ?? {};
   if (key.ca !== undefined) return 'it is a certificate authority';
   if (key.guard !== undefined) return 'it is guarded';
-  if (key.policy === 'approve') return 'it needs approval';
+  if (needsConversion(key)) return 'it must be converted';
   if (key.allow !== undefined || messageBytes < TEST_MESSAGE.length)
     return 'its rules forbid the test message';
-  if (namedTokens) return 'it needs a named token';
   if (!key.requesters.some((peer) => hosts.includes(peer)))
     return 'none of its requesters is restored';
   return undefined;

@@ -39,7 +39,7 @@ export const AUDIT_ACTIONS: HelpTable = {
         ],
         [
           'session.approved, session.denied',
-          'A decision, on the deciding and the requesting host. A key change has only `session.approve` or `session.deny`.',
+          'A decision of a user or another host, on the requesting host. The call itself is `session.approve` or `session.deny`.',
         ],
         [
           'replacement.*',

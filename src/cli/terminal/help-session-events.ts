@@ -80,10 +80,6 @@ export const SESSION_EVENTS: HelpTable = {
       'Other events, which have their own fields and are not gossiped',
       [
         [
-          'session.approval',
-          "A signature or decryption needs this host's approval, or that request has ended. `state` is `waiting`, `approved`, `denied` or `over`. Fields: `sessionId`, `state`, `key`, `requester`, and details of the request.",
-        ],
-        [
           'session.gathering',
           'Key generation waits for hosts to join manually. `token` requires the scope `operate`. Fields: `name`, `token`, `reason`, `need`, `have`.',
         ],

@@ -23,13 +23,15 @@ const REFUSAL_RULES: readonly HelpRow[] = [
   ['purpose', 'The request violates `--purpose`.'],
   ['size', 'The request violates `--max-message`.'],
   ['rate', 'The request violates `--max-rate`.'],
-  ['caller', 'The request violates `--named-tokens`.'],
   ['form', 'No signing rule allows the message.'],
   ['stanzas', 'An age file has more stanzas than `--max-rate` allows in a minute.'],
-  ['approval', 'An operator did not allow the request.'],
+  ['unconverted', 'The key has `--policy approve` or `--named-tokens`, and must be converted.'],
   ['approvals', 'The approvers did not allow the request.'],
   ['program', 'The policy program did not allow the request.'],
-  ['approver', 'The token cannot approve this request, or a guarded key lacks valid approvals.'],
+  [
+    'approver',
+    'A token of this name has approved the replacement, or a guarded key lacks valid approvals.',
+  ],
   [
     'user, user-rule',
     "The user is unknown, has expired or lacks the permission, or the user's rules do not allow the message.",

@@ -116,7 +116,6 @@ const TOPICS: Readonly<Record<string, Topic>> = {
     groups: only('Compatibility'),
     notes: [
       'These older ways remain supported, but a new cluster does not need them:',
-      '  --policy approve    Prefer --approvals, which counts users instead of hosts',
       '  Host backups        Prefer `bzzz snapshot save`',
       'See docs/compatibility.md.',
     ],

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { Option } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import { POLICIES } from '../../mpc/types.ts';
@@ -24,10 +25,14 @@ export interface RuleOptions {
   readonly allow?: readonly string[];
 }
 
-export const POLICY = "Approval by the hosts' operators instead of users: auto or approve";
+export const policyOption = (): Option =>
+  new Option(
+    '--policy <policy>',
+    'Use auto to convert a key that has the policy approve',
+  ).argParser(oneOf('--policy', POLICIES));
 
-export const NAMED_TOKENS =
-  'Accept requests only from users, and from API tokens created with --name';
+/** Accepted only so that the daemon can name its replacement. */
+export const namedTokensOption = (): Option => new Option('--named-tokens').hideHelp();
 
 export const GUARD = [
   '--guard',
@@ -131,12 +136,8 @@ export function addNewKeyOptions(command: Command): Command {
     .option('--requester <hosts>', 'Hosts that may use the key (default: the holders)', commaList)
     .option('--max-message <bytes>', 'Maximum message size')
     .option('--max-rate <n>', 'Maximum requests per minute for each requester')
-    .option(
-      '--policy <policy>',
-      `${POLICY} (default: BZZZ_SIGN_POLICY)`,
-      oneOf('--policy', POLICIES),
-    )
-    .option('--named-tokens', NAMED_TOKENS)
+    .addOption(policyOption().hideHelp())
+    .addOption(namedTokensOption())
     .option('--ephemeral', 'Allow fewer persistent holders than the threshold')
     .option('--meta <text>', 'Note to attach to the session, shown by `session show`');
 }
@@ -165,14 +166,12 @@ export function optionalKeyFields(options: Partial<NewKeyOptions>) {
 }
 
 /** Returns the notes to print after creating or importing a key. */
-export function notesOn({ name, suite, policy, guard }: KeyView): readonly string[] {
-  const ifAuto = (risk: string): readonly string[] =>
-    policy === 'auto' && guard === undefined
-      ? [`with policy auto, one compromised requester can ${risk}`]
-      : [];
+export function notesOn({ name, suite, guard }: KeyView): readonly string[] {
+  const ifUnguarded = (risk: string): readonly string[] =>
+    guard === undefined ? [`without a guard, one compromised requester can ${risk}`] : [];
   if (isDecryptionSuite(suite)) {
     return [
-      ...ifAuto('decrypt any ciphertext that it has'),
+      ...ifUnguarded('decrypt any ciphertext that it has'),
       'if this key is lost, so is the data encrypted to it; run `bzzz snapshot save FILE`, which needs recovery keys (`bzzz recovery --help`)',
       `run \`bzzz encrypt ${name} --file FILE --out FILE\` to encrypt a file`,
       ...(suite === 'x25519'
@@ -185,6 +184,6 @@ export function notesOn({ name, suite, policy, guard }: KeyView): readonly strin
     ...(isStandard
       ? []
       : ['this key creates RFC 9591 Schnorr signatures, which standard tools cannot verify']),
-    ...ifAuto("sign anything within the key's purpose"),
+    ...ifUnguarded("sign anything within the key's purpose"),
   ];
 }

@@ -59,13 +59,13 @@ const NAMES = ['127.0.0.1', 'localhost'];
  * The scopes of the web UI on the control socket, which the daemon enforces. On a remote host, the
  * API token's scopes apply instead.
  */
-const SCOPES = 'read,approve,replace';
+const SCOPES = 'read,replace';
 /**
  * The requests that are forwarded to a remote host. The API token may also allow signing,
  * decrypting and writing, but the page must not get those rights.
  */
 const REMOTE_REQUEST =
-  /^(?:GET |HEAD |POST \/v1\/(?:sessions|replacements)\/[\da-f]+\/(?:approve|deny)(?:\?|$))/;
+  /^(?:GET |HEAD |POST \/v1\/replacements\/[\da-f]+\/(?:approve|deny)(?:\?|$))/;
 /**
  * Reading the audit log or the users needs the scope `operate`, which also allows changes. Only
  * these requests get it. The pattern is matched against the raw target, which is forwarded unchanged.
@@ -230,7 +230,7 @@ async function forward(
   if (typeof upstream !== 'function' && !REMOTE_REQUEST.test(`${method} ${path}`)) {
     throw new BzzzError(
       'UNAUTHORISED',
-      'with an API token, the web UI can only read, approve and deny',
+      'with an API token, the web UI can only read, and decide on host replacements',
     );
   }
   const body = await readBody(incoming, LIMITS.controlBodyBytes);

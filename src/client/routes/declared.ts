@@ -105,8 +105,6 @@ export const DECLARED = {
   'POST /v1/sessions/join': ['if-unsent', 'one-host'],
   'GET /v1/sessions': ['always', 'one-host'],
   'GET /v1/sessions/{id}': ['always', 'one-host'],
-  'GET /v1/sessions/{id}/message': ['always', 'one-host'],
-  'GET /v1/sessions/{id}/review': ['always', 'one-host'],
   'POST /v1/sessions/{id}/cancel': ['if-unsent', 'one-host'],
   'POST /v1/sessions/{id}/approve': ['if-unsent', 'one-host'],
   'POST /v1/sessions/{id}/deny': ['if-unsent', 'one-host'],

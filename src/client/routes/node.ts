@@ -7,7 +7,6 @@ import type {
   Decision,
   Flag,
   Key,
-  MessageFormat,
   Reachability,
   Role,
   Suite,
@@ -152,15 +151,12 @@ export interface NodeRoutes {
         sessionId: string;
         key: string;
         asker: string;
-        requestedBy?: string;
         purpose: string;
         since: string;
         until: string;
-        message: { hash: string; size: number; text?: string; form?: MessageFormat } | null;
-        meta?: string;
-        command: string | null;
-        details?: { name: string; values: string[] }[];
-        needs: number | null;
+        command: string;
+        details: { name: string; values: string[] }[];
+        needs: number;
       }[];
       userRequests: number;
       hosts: {

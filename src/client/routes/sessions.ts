@@ -1,5 +1,5 @@
 /** Generated from /openapi.json by `npm run generate client-types`. @module */
-import type { Flag, Session, Suite } from './shared.ts';
+import type { Session, Suite } from './shared.ts';
 
 export interface SessionsRoutes {
   'GET /v1/sessions/gatherings': {
@@ -28,26 +28,15 @@ export interface SessionsRoutes {
   };
   'GET /v1/sessions': { result: Session[] };
   'GET /v1/sessions/{id}': { path: { id: string }; result: Session };
-  'GET /v1/sessions/{id}/message': {
-    path: { id: string };
-    result: { message: string; shown: string | null };
-  };
-  'GET /v1/sessions/{id}/review': {
-    path: { id: string };
-    result: { sessionId: string; details: { name: string; values: string[] }[] };
-  };
   'POST /v1/sessions/{id}/cancel': { path: { id: string }; result: Session };
   'POST /v1/sessions/{id}/approve': {
     path: { id: string };
-    query: { reason?: string; distinct?: Flag };
+    query: { reason?: string };
     result: Session;
   };
   'POST /v1/sessions/{id}/deny': {
     path: { id: string };
-    body: {
-      reason?: string;
-      request?: { keyId: string; requestId: string; requester: string; askId?: string };
-    };
+    body: { reason?: string };
     result: Session;
   };
 }

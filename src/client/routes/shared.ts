@@ -255,21 +255,6 @@ export type KeyTerms = {
   allow?: { form: string; limits: [string, string][] }[];
 };
 
-export type MessageFormat =
-  | 'ssh-login'
-  | 'ssh-cert'
-  | 'ssh-sig'
-  | 'x509'
-  | 'jws'
-  | 'openpgp'
-  | 'minisign'
-  | 'eth-tx'
-  | 'eth-message'
-  | 'eth-typed'
-  | 'digest'
-  | 'raw'
-  | 'decrypt';
-
 export type Reachability =
   'open' | 'narrow' | 'mute' | 'foreign' | 'refused' | 'silent' | 'no-route' | 'no-name' | null;
 
@@ -342,25 +327,6 @@ export type Session = {
   endedAt?: string;
   error?: { code: string; message: string };
   culprits?: string[];
-  approval?: {
-    state: 'waiting' | 'approved' | 'denied' | 'over';
-    key: string;
-    purpose: string;
-    requester: string;
-    messageHash: string;
-    messageSize: number;
-    hash?: Hash;
-    path?: string;
-    what?: {
-      form: MessageFormat;
-      text: string;
-      fields: Record<string, string | number | boolean | null | string[]>;
-    };
-    meta?: string;
-    requestedBy?: string;
-    by?: string;
-    reason?: string;
-  };
   requestedBy?: string;
   deadline?: string;
   decisions?: Decision[];

@@ -66,9 +66,9 @@ const sign = operation({
   isExpensive: true,
   body: z.custom<SignDecision>(),
   target: (_context, { body }) => ({ key: body.key.keyId as KeyId, name: body.key.name }),
-  run: ({ node }, { body: { key, message, timeoutMs }, signal, caller, users, operationId }) =>
+  run: ({ node }, { body: { key, message, timeoutMs }, signal, caller, operationId }) =>
     memberParty(node).sign(
-      { key: key.keyId, message, fresh: false, timeoutMs, requestedBy: caller, users, operationId },
+      { key: key.keyId, message, fresh: false, timeoutMs, requestedBy: caller, operationId },
       signal,
     ),
   audit: {

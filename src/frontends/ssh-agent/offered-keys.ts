@@ -6,6 +6,7 @@
 
 import { isSshSuite } from '../../formats/types.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
+import { needsConversion } from '../../mpc/policy/removed-rules.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 
 /** The message formats that SSH signs: logins, certificates and `ssh-keygen -Y` signatures. */
@@ -65,10 +66,10 @@ const ORDER = [
   'some-users',
   /**
    * These come late because Paramiko requests a signature with every key that it tries. Each
-   * request would wait for the operators' approval.
+   * request would wait for approval.
    */
   'needs-approval',
-  /** This host's share is lost, outdated or just restored from a backup, so signing may fail. */
+  /** This host's share is lost, outdated or just restored, or the key must be converted. */
   'impaired',
   'other-servers',
   'no-login',
@@ -95,8 +96,9 @@ function classOf(key: KeyView, server: string | undefined): (typeof ORDER)[numbe
   if (server !== undefined && hosts.flat().includes(server)) return 'this-server';
   const usable = users.filter((_, rule) => hosts[rule]?.length === 0);
   if (usable.length === 0) return 'other-servers';
+  if (needsConversion(key)) return 'impaired';
   if (key.status === 'lost' || key.status === 'stale' || key.restored === true) return 'impaired';
-  if (key.policy === 'approve' || key.guard?.approvals) return 'needs-approval';
+  if (key.guard?.approvals) return 'needs-approval';
   return usable.some((names) => names.length === 0) ? 'any-user' : 'some-users';
 }
 
@@ -126,7 +128,7 @@ export const offeredKeys = (
   server?: string,
 ): readonly OfferedKey[] =>
   orderKeys(
-    keys.filter(({ requesters, limits }) => requesters.includes(self) && !limits.namedTokens),
+    keys.filter(({ requesters }) => requesters.includes(self)),
     server,
   );
 

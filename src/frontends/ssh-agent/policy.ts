@@ -29,7 +29,7 @@ import { type AgentRequest, encodeSignature, FAILURE } from './protocol.ts';
 /** The timeout for signing a login. sshd disconnects after 120 s. */
 const LOGIN_MS = 110_000;
 /**
- * The timeout for signing a certificate or a file, which leaves time for an operator to approve.
+ * The timeout for signing a certificate or a file, which leaves time for users to approve.
  */
 const OTHER_MS = 600_000;
 

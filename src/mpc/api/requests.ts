@@ -249,8 +249,6 @@ export type SignRequest = Omit<ViewOf<typeof signRequest>, 'message' | 'encoding
   Content & {
     /** The caller, such as `token ci`. */
     readonly requestedBy?: string | undefined;
-    /** The Unix users who may be behind a local caller. */
-    readonly users?: readonly string[] | undefined;
     /** Correlates the hosts' audit entries. */
     readonly operationId?: string | undefined;
   };

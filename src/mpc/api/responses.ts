@@ -11,7 +11,7 @@
 import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import { BACKUP_STATES } from '../../base/previous-release.ts';
-import { BITCOIN_NETWORKS, ECDSA_HASHES, REQUEST_FORMS } from '../../formats/types.ts';
+import { BITCOIN_NETWORKS, ECDSA_HASHES } from '../../formats/types.ts';
 import { ROLES } from '../../roster/types.ts';
 import { SUITES } from '../../threshold/suite-names.ts';
 import { CA_BYTES, nameConstraints } from '../key-config.ts';
@@ -405,7 +405,7 @@ const decision = z.strictObject({
 export type DecisionView = ViewOf<typeof decision>;
 
 export const decisions = z.array(decision).optional().meta({
-  description: 'Approvals and denials that hosts have reported. Absent if there are none.',
+  description: 'Approvals and denials. Absent if there are none.',
 });
 
 export const signature = z.strictObject({
@@ -475,67 +475,15 @@ const keyChange = z.strictObject({
 });
 export type KeyChangeView = ViewOf<typeof keyChange>;
 
-/** The message as this host parsed it. `form` is its format. Untrusted text is truncated. */
-const parsedMessage = z.strictObject({
-  form: z.enum(REQUEST_FORMS),
-  /** A one-line summary. */
-  text: z.string(),
-  fields: z.record(
-    z.string(),
-    z.union([z.string(), z.number(), z.boolean(), z.null(), z.array(z.string())]),
-  ),
-});
-
 const meta = z
   .string()
   .optional()
   .meta({ description: 'Note from the requester. Its content is not verified.' });
 
-/** An approval request to this host's operator, for a key with the policy `approve`. */
-const approval = z.strictObject({
-  state: z.enum(['waiting', 'approved', 'denied', 'over']),
-  /** Name of the key. */
-  key: z.string(),
-  purpose: z.string(),
-  requester: peerId,
-  /** SHA-256. For a decryption, which has no message, this is the request id. */
-  messageHash: hex,
-  /** In bytes. 0 for a decryption. */
-  messageSize: count,
-  ...optionFields,
-  /** The parsed message. Absent if the daemon is an older version that has not been restarted. */
-  what: parsedMessage.optional(),
-  meta,
-  requestedBy: caller.optional(),
-  /** Who approved or denied the request. */
-  by: caller.optional(),
-  /** The reason for the decision. */
-  reason: z.string().optional(),
-});
-export type ApprovalView = ViewOf<typeof approval>;
-
-/**
- * The raw bytes of a signing request, for the approving operator. `shown` is the content whose hash
- * is in the message.
- */
-export const content = z.strictObject({
-  message: hex,
-  shown: hex.nullable().meta({ description: 'Original content whose hash is in the message' }),
-});
-
 /**
  * Labelled rows for an operator to review. Values are complete, with invisible characters escaped.
  */
 export const details = z.array(z.strictObject({ name: z.string(), values: z.array(z.string()) }));
-
-/** The decoded message of a signing request. */
-export const review = z.strictObject({
-  sessionId: hex.meta({
-    description: 'ID of the session that is currently running for the request',
-  }),
-  details,
-});
-export type ReviewResponse = ViewOf<typeof review>;
 
 export const session = z.strictObject({
   sessionId: hex,
@@ -563,21 +511,16 @@ export const session = z.strictObject({
   requestId: hex.optional(),
   /** Signing only: identical for all sessions that one client call started. */
   askId: hex.optional(),
-  /**
-   * Hosts whose operators have not yet responded to an approval request. Absent if there are none.
-   */
+  /** The hosts or users that have not yet decided on a request. Absent if there are none. */
   waitingFor: z.array(peerId).optional(),
-  /** Signing only: how many of the hosts in `waitingFor` must still approve. */
+  /** How many of those in `waitingFor` must still approve. */
   needs: count.optional(),
   /** Signing only: the holders that are known to have refused. */
   refusals: z
     .array(
       z.strictObject({
         peerId,
-        rule: z.string().optional().meta({
-          description:
-            'Rule that caused the refusal. `approval` means that an operator denied the request.',
-        }),
+        rule: z.string().optional().meta({ description: 'Rule that caused the refusal' }),
         reason: z.string().optional(),
       }),
     )
@@ -589,11 +532,9 @@ export const session = z.strictObject({
   endedAt: time.optional(),
   error: z.strictObject({ code: z.string(), message: z.string() }).optional(),
   culprits: z.array(peerId).optional(),
-  approval: approval.optional(),
   requestedBy: caller.optional(),
   deadline: time.optional().meta({
-    description:
-      'When the client stops waiting for approval. `expiresAt` is the end of this session only.',
+    description: 'When the client stops waiting. `expiresAt` is the end of this session only.',
   }),
   decisions,
   change: keyChange.optional(),

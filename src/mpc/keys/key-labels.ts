@@ -57,7 +57,7 @@ export function rulesSummary({ ca, decrypts, policy, guard, formats }: Rules): s
   const use = decrypts ? 'decrypts any ciphertext' : `signs ${signs}`;
   const approval = guard?.approvals
     ? `with ${counted(guard.approvals, 'approval')}`
-    : policy === 'approve' && 'with approval';
+    : policy === 'approve' && 'but only after its conversion';
   // The kind of a CA implies its first format.
   const uses = [ca && `is an ${CA_NAMES[ca]}`, !(ca && formats?.length === 1) && use];
   return [...uses, guard && 'only for users (guarded)', approval].filter(Boolean).join(', ');

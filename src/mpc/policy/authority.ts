@@ -34,12 +34,12 @@ export interface AuthorityRequest {
 /**
  * Why a message may be signed, which determines the checks that remain.
  *
- * | Kind | Rules | Caller and user | Operators' approval | Rate limit | Proposer |
+ * | Kind | Rules | Caller and user | Removed rules | Rate limit | Proposer |
  * | --- | --- | --- | --- | --- | --- |
- * | `manual` | those without `acme` | may sign | yes | yes | requester |
- * | `revocation` | none | may revoke the serials | yes | no | requester |
- * | `acme` | those with `acme` | none | not possible | yes | requester or holder |
- * | `maintenance` | none | none | no | no | requester or holder |
+ * | `manual` | those without `acme` | may sign | refuse | yes | requester |
+ * | `revocation` | none | may revoke the serials | refuse | no | requester |
+ * | `acme` | those with `acme` | none | ignored | yes | requester or holder |
+ * | `maintenance` | none | none | ignored | no | requester or holder |
  */
 export type Basis =
   | { readonly kind: 'manual' | 'maintenance' }

@@ -10,7 +10,6 @@ import { ACCESS_LIMITS } from '../../access/types.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { isNamedToken } from '../../base/named-token.ts';
 import { userIdOf } from '../../formats/files/openpgp-write.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { keyQuotaExceeded } from '../keys/key-admission.ts';
@@ -20,6 +19,7 @@ import type { KeyConfig, KeygenProposal, KeyInfo, Proposal, SignProposal } from 
 import { validateCa } from './ca-config.ts';
 import { validateRules } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
+import { checkNoRemovedRule } from './removed-rules.ts';
 import {
   type Content,
   checkMessageHash,
@@ -36,10 +36,7 @@ interface RunningSession {
   readonly bytes: number;
 }
 
-/**
- * Memory budget for the messages of all running sessions. A session may wait up to ten minutes for
- * an operator.
- */
+/** Memory budget for the messages of all running sessions. */
 const MESSAGE_BUDGET_BYTES = 64 * LIMITS.signMessageBytes;
 
 /** A snapshot of this host's state when a proposal arrives. */
@@ -114,8 +111,7 @@ export function validateGuard({ guard, policy }: Pick<KeyConfig, 'guard' | 'poli
   }
   if (approvals === 0 || policy !== 'approve') return;
   throw new BzzzError('BAD_REQUEST', 'a key cannot have both --approvals and --policy approve', {
-    why: "--approvals counts users, and --policy approve counts the holders' operators",
-    hint: 'specify --policy auto or --approvals 0',
+    hint: 'also specify --policy auto',
   });
 }
 
@@ -125,7 +121,7 @@ export function validateGuard({ guard, policy }: Pick<KeyConfig, 'guard' | 'poli
  * @throws the errors of {@link checkCommon}; NOT_A_MEMBER if a party (a host that is to get a
  * share) is not in the roster (the member list); REFUSED_BY_POLICY if a role differs from the
  * roster's; CONFLICT if the name is in use; TOO_LARGE if the proposer has created too many keys;
- * BAD_REQUEST for invalid rules; NOT_SUPPORTED for an option that the suite does not have.
+ * BAD_REQUEST for invalid or removed rules; NOT_SUPPORTED for an option that the suite does not have.
  */
 export function checkKeygen(
   proposal: KeygenProposal,
@@ -159,6 +155,7 @@ export function checkKeygen(
   }
   checkSuiteOptions(proposal.suite, proposal);
   validateRules(proposal.allow);
+  checkNoRemovedRule(proposal);
   validateGuard(proposal);
   validateCa(proposal.suite, proposal);
   // The operators who imported the shares did not ask for a CA, and it could not be undone.
@@ -265,16 +262,4 @@ export function checkRequester(
       key: key.name,
     });
   }
-}
-
-/**
- * @param caller the client that made the request, or undefined if the proposal does not say.
- * @throws REFUSED_BY_POLICY if the key accepts only named tokens, and the caller is none.
- */
-export function checkCaller({ name, limits }: KeyInfo, caller: string | undefined): void {
-  if (limits?.namedTokens !== true || isNamedToken(caller ?? '', name)) return;
-  const who = caller ?? 'an unidentified client';
-  refuse(`key ${name} accepts requests only from named tokens, not from ${who}`, 'caller', {
-    key: name,
-  });
 }

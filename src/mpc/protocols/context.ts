@@ -4,11 +4,8 @@
  */
 
 import type { KeyServices } from '../changes/services.ts';
-import type { Decisions } from '../runtime/decisions.ts';
 import type { SessionContext } from '../runtime/session.ts';
 
 export interface ProtocolContext
   extends SessionContext,
-    Pick<KeyServices, 'states' | 'changes' | 'publish' | 'redundancy'> {
-  readonly decisions: Decisions;
-}
+    Pick<KeyServices, 'states' | 'changes' | 'publish' | 'redundancy'> {}

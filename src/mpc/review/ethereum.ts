@@ -1,5 +1,5 @@
 /**
- * Shows Ethereum transactions, messages and typed data to the approving operator. The messages have
+ * Shows Ethereum transactions, messages and typed data to the approver. The messages have
  * already been parsed, so the decoders do not throw here.
  * @module
  */

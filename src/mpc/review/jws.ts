@@ -1,5 +1,5 @@
 /**
- * Shows a JSON Web Signature to the approving operator, with every header parameter and claim.
+ * Shows a JSON Web Signature to the approver, with every header parameter and claim.
  * @module
  */
 import { quoted, quoteIfOdd } from '../../base/escape.ts';

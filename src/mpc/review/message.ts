@@ -1,5 +1,5 @@
 /**
- * Decodes a signing request into the rows that an operator reviews before approving it. Each
+ * Decodes a signing request into the rows that a user reviews before approving it. Each
  * message format has its own decoder.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Shows a minisign request to the approving operator. A minisign file needs two signatures: one
+ * Shows a minisign request to the approver. A minisign file needs two signatures: one
  * over the file's hash, and one over that signature and a trusted comment.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Shows an OpenPGP signing request to the approving operator: the signed content and every hashed
+ * Shows an OpenPGP signing request to the approver: the signed content and every hashed
  * subpacket (RFC 9580 §5.2.3.7).
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Shows SSH logins, certificates and file signatures to the approving operator, field by field.
+ * Shows SSH logins, certificates and file signatures to the approver, field by field.
  * @module
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';

@@ -46,7 +46,6 @@ const RULES_ON_SIGNED_FIELDS: readonly unknown[] = [
   'role',
   'ephemeral',
   'rate',
-  'approval',
 ];
 
 const followsFromProposal = ({ code, details }: BzzzError): boolean =>

@@ -38,10 +38,7 @@ export interface SessionDescription
     | 'path'
     | 'requestId'
     | 'askId'
-    | 'waitingFor'
-    | 'needs'
     | 'refusals'
-    | 'approval'
     | 'requestedBy'
     | 'deadline'
   > {

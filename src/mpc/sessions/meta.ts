@@ -1,11 +1,9 @@
 /**
  * Signs and verifies the `meta` of a signing session, which is the requester's free-text note.
  *
- * A session starts with a proposal, a signed request. Older releases reject signing proposals with
- * unknown fields, so the note is sent next to the proposal in an envelope of its own. The proposer
- * signs the note together with the session id. A host that relays the proposal can therefore drop
- * the note, but cannot alter or forge it. Key generation proposals carry `meta` as an ordinary
- * field.
+ * The note is sent next to the proposal, in an envelope of its own. The proposer signs it together
+ * with the session id, so a host that relays the proposal can drop the note, but cannot alter or
+ * forge it. Key generation proposals carry `meta` as an ordinary field.
  * @module
  */
 import type { SessionId } from '../../base/brands.ts';

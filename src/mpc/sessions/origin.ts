@@ -1,7 +1,7 @@
 /**
  * Signs and verifies the *origin* of a session: who made the request, and how long the client
  * waits. A request can span many sessions, so its deadline is not that of a session. The origin is
- * sent if the caller is a user, or if the key requires approval or named tokens, or is a managed CA.
+ * sent if the caller is a user, or if the key is a managed CA.
  *
  * Proposals with unknown fields are rejected, so the origin travels next to the proposal,
  * like the note in meta.ts. A host that relays the proposal can drop the origin, but cannot alter it.
@@ -15,17 +15,16 @@ import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Logger, Signer } from '../../base/ports.ts';
-import { OPERATION_ID, USER_NAME } from '../../base/token-text.ts';
+import { OPERATION_ID } from '../../base/token-text.ts';
 import { type Attribution, reportedUser } from '../policy/guard.ts';
 import type { Origin, SignedProposal } from '../types.ts';
-import { callerSchema, DEFAULT_CALLER, type RequestCaller } from './approver.ts';
+import { callerSchema } from './approver.ts';
 
 /** Maximum size of an origin including its envelope. */
 export const SIGNED_ORIGIN_BYTES = 1_024;
 
 export const originFields = {
   by: callerSchema,
-  users: z.array(z.string().regex(USER_NAME)).max(2).readonly().exactOptional(),
   remainingMs: z.int().min(0).max(LIMITS.signRequestMs),
 };
 
@@ -36,15 +35,6 @@ const payloadSchema = wireObject({
   ...originFields,
   claimHash: field.bytes(32).exactOptional(),
 });
-
-/** The caller of a client's request, as it is sent in an origin. */
-export const callerOfRequest = ({
-  requestedBy: by = DEFAULT_CALLER,
-  users = [],
-}: {
-  readonly requestedBy?: string | undefined;
-  readonly users?: readonly string[] | undefined;
-}): RequestCaller => (users.length === 0 ? { by } : { by, users });
 
 /** Who asked for a signature, according to another host. It must never decide anything. */
 export interface ClientClaim extends Partial<Attribution> {

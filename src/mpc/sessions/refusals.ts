@@ -11,7 +11,9 @@
  * | key          | value                                                              |
  * | ------------ | ------------------------------------------------------------------ |
  * | `r/<sid>`    | the signed refusal                                                 |
- * | `r/<sid>/of` | proposer, key and epoch; missing if an older release wrote the row |
+ * | `r/<sid>/of` | proposer, key and epoch                                            |
+ *
+ * A refusal without the second row still holds, but counts against no quota and is never deleted.
  * @module
  */
 

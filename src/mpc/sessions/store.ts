@@ -11,7 +11,6 @@
  * | `k/<sid>`                       | this node's attestation, if it has no share on disk      |
  * | `m/<sid>`                       | the `meta` of a signing session                          |
  * | `r/…`                           | refusals, see {@link RefusalStore}                       |
- * | `a/…`, `n/…`                    | approval decisions, see {@link ApprovalStore}            |
  *
  * An attestation is a participant's signed statement of the result of a key generation or reshare.
  * It is normally stored with the new share. It is stored here if this node keeps its share only in
@@ -31,9 +30,8 @@ import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { isFrostSuite } from '../../threshold/suite-names.ts';
-import { isKeygen, isPerRequest, isSigning, metaSchema, openProposal } from '../proposal.ts';
+import { isKeygen, isPerRequest, metaSchema, openProposal } from '../proposal.ts';
 import type { SignedProposal } from '../types.ts';
-import { ApprovalStore } from './approvals.ts';
 import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
 import { addToChain, chainHead, chainPrefix, eventKey, openEvent, signEvent } from './events.ts';
 import type { SessionFacts, SessionView } from './fold.ts';
@@ -129,7 +127,6 @@ export const ambiguousSessionId = (id: string, count: number): BzzzError =>
 /** Callers must serialize their calls for each session. */
 export class SessionStore {
   readonly refusals: RefusalStore;
-  readonly approvals: ApprovalStore;
   readonly #deps: SessionStoreDeps;
   readonly #entries = new Map<SessionId, Entry>();
   readonly #listeners = new Listeners<OpenedEvent>();
@@ -138,17 +135,14 @@ export class SessionStore {
 
   #isInUse: (sid: SessionId) => boolean = () => false;
 
-  private constructor(deps: SessionStoreDeps, refusals: RefusalStore, approvals: ApprovalStore) {
+  private constructor(deps: SessionStoreDeps, refusals: RefusalStore) {
     this.#deps = deps;
     this.refusals = refusals;
-    this.approvals = approvals;
   }
 
   /** Loads all sessions from disk. Corrupt records are logged and skipped. */
   static async open(deps: SessionStoreDeps): Promise<SessionStore> {
-    const { kv, log } = deps;
-    const refusals = await RefusalStore.open(kv, log);
-    const store = new SessionStore(deps, refusals, await ApprovalStore.open(kv, log));
+    const store = new SessionStore(deps, await RefusalStore.open(deps.kv, deps.log));
     for (const prefix of SESSION_PREFIXES) {
       for await (const [key, bytes] of deps.kv.entries(prefix)) {
         store.#tryLoad(key, () => {
@@ -505,33 +499,15 @@ export class SessionStore {
   }
 
   /**
-   * Returns the latest session of each signing request that the operator has approved. The operator
-   * needs that session's id to revoke the approval.
-   */
-  #approved(): ReadonlySet<SessionId> {
-    if (this.approvals.isEmpty) return new Set();
-    const last = new Map<string, SessionId>();
-    for (const [sid, { signed }] of this.#entries) {
-      if (!isSigning(signed)) continue;
-      const { requestId, proposer } = signed.proposal;
-      const decision = this.approvals.find(signed.proposal, this.#deps.clock.wallMs());
-      if (decision?.answer === 'yes') last.set(`${requestId}/${proposer}`, sid);
-    }
-    return new Set(last.values());
-  }
-
-  /**
    * Deletes the oldest sessions above the limit, except those that this node is still running or
-   * retains, and those with a valid approval.
+   * retains.
    */
   async #evict(): Promise<void> {
     if (this.#entries.size <= MAX_HISTORY) return;
     const ops: KeyValueOp[] = [];
-    const approved = this.#approved();
     for (const [sid, { signed, record, view, chains, meta }] of this.#entries) {
       if (this.#entries.size <= LIMITS.sessionHistory) break;
-      if ((record.taking && !isTerminal(view.state)) || approved.has(sid)) continue;
-      if (this.#isInUse(sid)) continue;
+      if ((record.taking && !isTerminal(view.state)) || this.#isInUse(sid)) continue;
       this.#entries.delete(sid);
       ops.push({ type: 'del', key: recordKey(signed) });
       if (meta !== undefined) ops.push({ type: 'del', key: `m/${sid}` });

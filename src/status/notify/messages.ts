@@ -11,7 +11,6 @@ import type { PeerId } from '../../base/brands.ts';
 import { requesterText } from '../../base/caller-text.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
-import { unidentifiedWarning } from '../../base/named-token.ts';
 import { publicFields, sentenceOf, type Warning } from '../../base/warning.ts';
 import { SEVERITIES } from '../../base/warning-ids.ts';
 import type { CaProblem } from '../../ca/health.ts';
@@ -109,15 +108,10 @@ const WHAT: Readonly<Record<string, string>> = {
 
 type NameLookup = (peerId: string) => string;
 
-/** A key change needs no such warning, because its proposer is one of the approvers. */
-const warningOf = ({ kind, requestedBy, key }: PendingApproval): string | undefined =>
-  kind === 'sign' || kind === 'decrypt' ? unidentifiedWarning(requestedBy, key) : undefined;
-
 function requestText(request: PendingApproval, nameOf: NameLookup): string {
   const { sessionId, kind, key, requester, requestedBy, approvers, needs, deadline, meta } =
     request;
   const who = requesterText(requestedBy, nameOf(requester));
-  const warning = warningOf(request);
   const hosts = inert(listNames(request.users ?? approvers.map(nameOf).sort()));
   const [olds, news] = (['old', 'new'] as const).map((side) =>
     request.hosts?.map((pair) => nameOf(pair[side])).join(),
@@ -132,7 +126,6 @@ function requestText(request: PendingApproval, nameOf: NameLookup): string {
   return [
     `${inert(who)} requests ${what}.`,
     `It needs ${counted(needs, 'approval')} (${hosts}) by ${deadline.replace(/\.\d+Z/, 'Z')}.`,
-    ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
     ...(meta === undefined ? [] : [`Unverified note: \`${inert(redactText(meta))}\`.`]),
     `To review and approve it, run \`bzzz ${command}\``,
   ].join(' ');
@@ -157,7 +150,6 @@ export function approvalNotification(
       key: one.key,
       requester: host(one.requester),
       requestedBy: one.requestedBy,
-      warning: warningOf(one),
       approvers: one.approvers.map(host),
       users: one.users,
       needs: one.needs,

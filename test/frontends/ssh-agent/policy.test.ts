@@ -176,7 +176,7 @@ describe('the order of keys', () => {
     key('a-git', ['ssh-sig:namespace=git']),
     key('b-host', [`ssh-login:user=deploy,host=${server}`]),
     key('c-lost', ['ssh-login'], { status: 'lost' }),
-    key('d-approve', ['ssh'], { policy: 'approve' }),
+    key('d-approve', ['ssh'], { guard: { approvals: 1 } }),
     key('e-user', ['ssh-login:user=deploy', `ssh-login:host=${sshFingerprint(blob())}`]),
     key('f-any', ['ssh-cert:principal=deploy', 'ssh-login']),
   ];

@@ -181,9 +181,9 @@ describe('a seal set', () => {
     for (const receipts of [[{ ...first, claim }], [first, first]])
       expect(() => verify({ ...set, receipts })).toThrow('forged or repeated');
     expect(verify(set).confirmedBy).toHaveLength(3);
-    expect(verify({ ...set, config: { ...set.config, policy: 'approve' } }).confirmedBy).toEqual(
-      [],
-    );
+    expect(
+      verify({ ...set, config: { ...set.config, limits: { perMinute: 77 } } }).confirmedBy,
+    ).toEqual([]);
   });
 
   it('survives retirement, except on a host that wipes the key', async () => {
@@ -243,13 +243,13 @@ describe('the seals for a snapshot', () => {
     const request = { name: 'new', suite: 'ed25519', threshold: 3, participants: idsOf(nodes) };
     await a.party.createKey(request, forever());
     await cluster.kill(c);
-    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
     await converged([a, b]);
     await fixture.restart(a);
     expect(await collect(a, 'new')).toMatchObject({ isRestorable: true, missing: [] });
     expect(health(a, 'new')?.protection?.state).toBe('protected');
     const [set] = (await collect(a)).sets;
-    expect(set).toMatchObject({ entry: { key: { policy: 'approve' } }, missing: [] });
+    expect(set).toMatchObject({ entry: { key: { limits: { perMinute: 77 } } }, missing: [] });
     expect(set?.confirmedBy.toSorted()).toEqual(idsOf([a, b]).sort());
   });
 
@@ -287,7 +287,7 @@ describe('the seals for a snapshot', () => {
       snapshot: { isCurrent: true },
       backups: { state: 'current' },
     });
-    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
     expect([health(a)?.snapshot?.isCurrent, gaps()]).toEqual([false, 1]);
   });
 });
@@ -463,9 +463,9 @@ describe('a restored host', () => {
       { proof: null },
     ]);
     expect(health(b)?.remedy).toMatchObject({ action: 'start-host', hosts: [c.peerId] });
-    await expect(a.party.changeRules({ key, policy: 'approve' }, forever())).rejects.toThrow(
-      'restored',
-    );
+    await expect(
+      a.party.changeRules({ key, limits: { perMinute: 77 } }, forever()),
+    ).rejects.toThrow('restored');
     await cluster.boot(c);
     await until('it is confirmed', () => a.party.key(key).status === 'active');
   });
@@ -474,7 +474,7 @@ describe('a restored host', () => {
     const { nodes, cluster, restore } = await start();
     const [a, b, c] = nodes;
     const outdated = entryAt(a);
-    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
     await until('all have the rules', () => nodes.every((n) => entryAt(n).changeCount === 1));
     await cluster.kill(c);
     await restore(a);
@@ -499,7 +499,7 @@ describe('a restored host', () => {
     async (count) => {
       const { nodes, restore, unlock } = await start(count);
       const [a] = nodes;
-      await a.party.changeRules({ key, policy: 'approve' }, forever());
+      await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
       await restore(...nodes);
       const { keyId } = entryAt(a).key;
       for (const { peerId } of nodes.slice(1))
@@ -524,7 +524,7 @@ describe('a restored host', () => {
     const [a] = nodes;
     await restore(a);
     await until('it resumes', () => !entryAt(a).isRestored);
-    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
     await restore(...nodes);
     for (const { peerId } of nodes.slice(1))
       await a.party.kinds.dkg.context.states.compare(entryAt(a).key.keyId, peerId);

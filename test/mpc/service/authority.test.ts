@@ -217,7 +217,10 @@ it('a denied change can be requested again', async () => {
   const [a, b, c] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
   const isPending = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
   const ask = () =>
-    a.party.changeRules({ key: 'release', policy: 'approve', timeoutMs: 20_000 }, forever());
+    a.party.changeRules(
+      { key: 'release', limits: { perMinute: 77 }, timeoutMs: 20_000 },
+      forever(),
+    );
   const first = expect(ask()).rejects.toThrow(/was not changed/);
   await until('the change is pending', isPending);
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
@@ -229,7 +232,7 @@ it('a denied change can be requested again', async () => {
   const second = ask();
   await until('the change is pending again', isPending);
   await b.party.sessions.approve(id);
-  expect((await second).policy).toBe('approve');
+  expect((await second).limits).toEqual({ perMinute: 77 });
 });
 
 it('changes that have already ended on arrival are neither stored nor forwarded', async () => {
@@ -255,7 +258,7 @@ it('changes that have already ended on arrival are neither stored nor forwarded'
   for (let n = 30; n <= 40; n++)
     await m.deps.direct.request(a.peerId, CHANGE_TOPIC, changeMessage(n, true));
   expect(a.party.key('release').changes).toHaveLength(4);
-  const { body, id } = createChange(key, 0, { ...keyConfigOf(key), policy: 'approve' });
+  const { body, id } = createChange(key, 0, { ...keyConfigOf(key), limits: { perMinute: 77 } });
   const yes = signConsent(id, Date.now(), clusterId, b.signer).envelope;
   const junk = decodeChanges(changeMessage(50, true));
   const mixed = encodeChanges([...junk, { body, consents: [yes], denials: [] }]);
@@ -307,7 +310,7 @@ it('a stopped key does not sign a request that was admitted earlier', async () =
 
 it('repeating a command signs only one consent', async () => {
   const [a] = (await startWithKey(3, 3)) as [TestNode];
-  const rules = { key: 'release', policy: 'approve', timeoutMs: 1 } as const;
+  const rules = { key: 'release', limits: { perMinute: 77 }, timeoutMs: 1 } as const;
   for (let i = 0; i < 5; i++) await a.party.changeRules(rules, forever()).catch(() => {});
   const consents = cluster.net.frames
     .filter(({ topic, from }) => topic === CHANGE_TOPIC && from === a.peerId)

@@ -12,7 +12,7 @@ import { encodeName, FOR_SERVERS, leafCertificate } from '../../support/x509-byt
 import { ACME_RULE, authorityOf, ca, claimOf, MANUAL_RULE, start } from './ca-fixture.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { eventsOf, refusedBy } from './decryption-fixture.ts';
-import { converged, entryAt, key } from './key-fixture.ts';
+import { addRemovedRule, converged, entryAt, key } from './key-fixture.ts';
 import { propose, running, signedFor } from './users-fixture.ts';
 
 const leaf = (name: string) =>
@@ -52,8 +52,6 @@ const contributions = (node: TestNode) =>
   eventsOf(node, 'audit.contributed')
     .flatMap((data) => contributionEvents(data as unknown as SignedContent))
     .map(({ details }) => details);
-const approve = ({ party }: TestNode) =>
-  party.sessions.approve(party.sessions.waiting()[0]!.sessionId);
 
 describe('a request to a managed CA', () => {
   it('is stored by its signers before the response, and is not published or shared', async () => {
@@ -84,30 +82,16 @@ describe('a request to a managed CA', () => {
     expect(await propose(a, b, plan(a))).toBe('ca');
   });
 
-  it("G5: is recorded on a user's serving host only once its operator approves", async () => {
-    const { a, b } = await start({ policy: 'approve' });
-    const failed = sign(a, { requestedBy: 'login dev' }).catch((error: unknown) => error);
-    await running(1, a, b);
-    expect(authorityOf(a).steps).toEqual(['review']);
-    authorityOf(a).before.record = refuse('ca-outdated');
-    await expect(approve(a)).rejects.toEqual(refusedBy('ca-outdated'));
-    expect(await failed).toEqual(refusedBy('ca-outdated'));
-  });
-
-  it('is reviewed again after a restart, and recorded only once approved', async () => {
-    const { a, b, c, fixture } = await start({ policy: 'approve' });
-    const signing = sign(a, REVOCATION);
-    await running(1, b, c);
-    await fixture.restart(b);
+  it('is reviewed and recorded again after a restart', async () => {
+    const { a, b, c, cluster, fixture } = await start();
+    await cluster.kill(c);
+    const release = cluster.holdSessions();
+    const signing = sign(a, { ...REVOCATION, timeoutMs: 60_000 });
     await running(1, b);
-    expect(authorityOf(b).steps).toEqual(['review']);
-    expect(b.party.sessions.waiting()[0]?.approval?.what?.text).toContain('revoking 0a, 0b');
-    authorityOf(c).before.record = refuse('ca-outdated');
-    await expect(approve(c)).rejects.toEqual(refusedBy('ca-outdated'));
-    await running(0, c);
-    await approve(b);
+    await fixture.restart(b);
+    release();
     await signing;
-    expect(authorityOf(b).steps).toContain('record');
+    expect(authorityOf(b).steps.slice(0, 2)).toEqual(['review', 'record']);
   });
 
   it('cannot be altered by a relay, and is stored after a takeover', async () => {
@@ -149,7 +133,8 @@ describe('a request to a managed CA', () => {
     ['becomes managed', undefined],
     ['gets another URL', { ...ca, url: 'https://old.lab' }],
   ])('ends if the key %s meanwhile', async (_, before) => {
-    const { a, b } = await start({ ca: before, policy: 'approve' });
+    const { a, b, cluster } = await start({ ca: before });
+    cluster.holdSessions();
     const signing = sign(a).catch((error: unknown) => error);
     await propose(a, b, plan(a));
     await running(2, b);
@@ -169,7 +154,7 @@ describe('the basis', () => {
   });
 
   it('exempts ACME from the guard, but not from the rate limit', async () => {
-    const limits = { namedTokens: true, perMinute: 1 };
+    const limits = { perMinute: 1 };
     const { a, b, c, cluster } = await start(
       { allow: [MANUAL_RULE, ACME_RULE], limits },
       { approvals: 0 },
@@ -189,14 +174,18 @@ describe('the basis', () => {
     expect(await propose(a, b, plan(a, ACME))).toBe('rate');
   });
 
-  it.each([
-    ["users' approvals", 'auto', 2],
-    ["operators' approval", 'approve', 0],
-  ])('exempts maintenance from limits and %s', async (_, policy, approvals) => {
-    const limits = { namedTokens: true, perMinute: 1, messageBytes: 1 };
-    const { a } = await start({ policy, limits }, { approvals });
+  it("exempts maintenance from limits and users' approvals", async () => {
+    const { a } = await start({ limits: { perMinute: 1, messageBytes: 1 } }, { approvals: 2 });
     await sign(a, MAINTENANCE);
     await sign(a, { ...MAINTENANCE, requestedBy: 'login root' });
+  });
+
+  it('G5: lets a key with a removed rule renew its lists, and nothing else', async () => {
+    const { a, b, c } = await start();
+    await addRemovedRule([a, b, c], { policy: 'approve', limits: { namedTokens: true } });
+    await sign(a, MAINTENANCE);
+    for (const call of [{}, REVOCATION])
+      await expect(sign(a, call)).rejects.toEqual(refusedBy('unconverted'));
   });
 
   it('leaves the policy program and `key stop` in force', async () => {
@@ -257,10 +246,12 @@ describe('an outdated list', () => {
   });
 
   it('is canceled on every holder without a warning', async () => {
-    const { a, b, c } = await start({ policy: 'approve' });
+    const { a, b, c, cluster } = await start();
+    const release = cluster.holdSessions();
     const overtaken = new AbortController();
     const signing = a.party.sign({ ...MANUAL, ...REVOCATION }, overtaken.signal);
     await running(1, a, b, c);
+    release();
     overtaken.abort();
     await expect(signing).rejects.toMatchObject({ code: 'INTERRUPTED' });
     await running(0, a, b, c);

@@ -16,6 +16,7 @@ import type { ProtocolContext } from '../../../src/mpc/protocols/context.ts';
 import { ResultOutbox } from '../../../src/mpc/protocols/sign/outbox.ts';
 import type { SessionKind } from '../../../src/mpc/runtime/kind.ts';
 import type { PartyOptions, RecordsPort } from '../../../src/mpc/runtime/ports.ts';
+import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { Party } from '../../../src/mpc/service/party.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
@@ -358,6 +359,14 @@ export class TestCluster {
       // The change may have ended, or the node may be down, by the time this runs.
       if (node.up) node.party.sessions.approve(String(sessionId)).catch(() => {});
     });
+  }
+
+  /** Drops the messages of sessions, but not their proposals, until the result is called. */
+  holdSessions(): () => void {
+    this.net.tamper = ({ topic }) => (topic === TOPICS.message ? 'drop' : 'pass');
+    return () => {
+      this.net.tamper = () => 'pass';
+    };
   }
 
   /** Starts a clone on a copy of a node's disk, with the same boot counter. */

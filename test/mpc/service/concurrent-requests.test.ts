@@ -37,16 +37,15 @@ it("a request keeps its own deadline, however long the other host's session last
   cluster = await TestCluster.start(3);
   const [stillWaiting, hasty] = [cluster.node(0), cluster.node(1)];
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
-  await stillWaiting.party.createKey({ ...key, policy: 'approve' }, forever());
+  await stillWaiting.party.createKey(key, forever());
   await keyEverywhere(cluster);
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
+  const release = cluster.holdSessions();
   const requester = stillWaiting.party.sign(request, forever());
   await until('the session runs there', () => hasty.party.runningSessions > 0);
   const late = hasty.party.sign({ ...request, timeoutMs: 200 }, forever());
   await expect(late).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
-  // The other host's session is still waiting for approval.
-  const [session] = hasty.party.sessions.list();
-  await hasty.party.sessions.approve(session?.sessionId ?? '');
+  release();
   expect((await requester).attempts).toBeGreaterThan(0);
 });
 

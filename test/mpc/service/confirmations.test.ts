@@ -100,7 +100,10 @@ it('an expired change needs confirmations of that change from a threshold of hol
   const { nodes } = await start(4);
   const [a, b, faulty, outsider] = nodes;
   const { key: info, certificate, configHash } = entryAt(a);
-  const change = consented(info, 0, { ...keyConfigOf(info), policy: 'approve' }, [a, faulty]);
+  const change = consented(info, 0, { ...keyConfigOf(info), limits: { perMinute: 77 } }, [
+    a,
+    faulty,
+  ]);
   const changed = amendCertificate(certificate, change, clusterId);
   const hash = configHashAfter(decodeChange(change.body));
   const by = ({ signer }: TestNode, config = hash, keyId = info.keyId) =>

@@ -449,7 +449,7 @@ describe('a change that the holders agree to', () => {
     const [a, , , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const same = a.party.changeRules({ key: 'release', policy: 'auto' }, forever());
     expect(await failure(same)).toMatchObject({ code: 'BAD_REQUEST' });
-    const other = d.party.changeRules({ key: 'release', policy: 'approve' }, forever());
+    const other = d.party.changeRules({ key: 'release', limits: { perMinute: 77 } }, forever());
     expect(await failure(other)).toMatchObject({
       code: 'REFUSED_BY_POLICY',
       details: { rule: 'requester' },
@@ -587,7 +587,9 @@ it('tells a new holder the agreed change although undecided ones would fill the 
       { name, suite: 'ed25519', threshold: 2, participants: idsOf([a, b]) },
       forever(),
     );
-    await failure(a.party.changeRules({ key: name, policy: 'approve', timeoutMs: 1 }, forever()));
+    await failure(
+      a.party.changeRules({ key: name, limits: { perMinute: 77 }, timeoutMs: 1 }, forever()),
+    );
   }
   const resharing = reshare(a, nodes, 2, 20_000);
   await until('b is asked', () => (b.party.key('release').changes ?? []).length > 0);

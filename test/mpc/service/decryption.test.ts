@@ -216,8 +216,8 @@ describe('a holder', () => {
     expect(opened).toHaveBeenCalled();
   });
 
-  it('refuses an invalid header before it logs it or asks its operator', async () => {
-    const { b, d, e } = await start({ policy: 'approve' });
+  it('refuses an invalid header before it logs it', async () => {
+    const { b, d, e } = await start();
     const { header } = inputOf(encrypt(d));
     for (const change of [
       { label: 'forged' },
@@ -230,7 +230,6 @@ describe('a holder', () => {
         );
       }
     }
-    expect(b.party.pendingApprovals).toBe(0);
     expect(JSON.stringify([b.log, b.events])).not.toContain('forged');
   });
 

@@ -351,31 +351,23 @@ describe('logins and tokens', () => {
 
   it('S3: complete if the requester dies, and are signed again when it returns', async () => {
     const requester = cluster.node(0);
-    await requester.party.changeRules({ key: 'tokens', policy: 'approve' }, forever());
     const others = [cluster.node(1), cluster.node(2)];
-    await until('all know', () =>
-      others.every(({ party }) => party.key('tokens').policy === 'approve'),
-    );
+    const isIdle = () => others.every(({ party }) => party.runningSessions === 0);
+    await until('earlier sessions have ended', isIdle);
+    const release = cluster.holdSessions();
     // The client never gets a response.
     void sign(requester, 'tokens', claims('deploy')).catch(() => undefined);
-    await until('both are asked', () => others.every(({ party }) => party.pendingApprovals === 1));
+    await until('both have joined', () => others.every(({ party }) => party.runningSessions === 1));
+    const sid = requester.party.sessions.list().find(({ endedAt }) => !endedAt)?.sessionId ?? '';
     await cluster.kill(requester);
-    const waiting = ({ party }: TestNode) =>
-      party.sessions.list().find(({ approval }) => approval?.state === 'waiting')?.sessionId ?? '';
-    const sid = waiting(cluster.node(1));
-    for (const node of others) await node.party.sessions.approve(sid);
+    release();
     await until('it is signed', () =>
       others.every(({ party }) => party.sessions.get(sid).state === 'completed'),
     );
     const before = cluster.records.byAddress.size;
     await cluster.boot(requester);
-    const again = sign(requester, 'tokens', claims('deploy'));
-    await until('they are asked again', () =>
-      others.some(({ party }) => party.pendingApprovals === 1),
-    );
-    const [other] = others.filter(({ party }) => party.pendingApprovals === 1);
-    if (other !== undefined) await other.party.sessions.approve(waiting(other));
-    expect(await again).toMatchObject({ cached: false, address: null });
+    const again = await sign(requester, 'tokens', claims('deploy'));
+    expect(again).toMatchObject({ cached: false, address: null });
     expect(cluster.records.byAddress.size).toBe(before);
   });
 });

@@ -14,34 +14,18 @@ describe('a request that includes the preimage of its message', () => {
   let cluster: TestCluster;
   beforeAll(async () => {
     cluster = await TestCluster.start(3);
-    const config = { suite: 'ed25519', threshold: 2, parties: 3, policy: 'approve' } as const;
+    const config = { suite: 'ed25519', threshold: 2, parties: 3 } as const;
     await cluster.node(0).party.createKey({ name: 'repo', ...config }, forever());
   });
   afterAll(() => cluster.stop());
 
-  it('shows the preimage to the operators of all holders', async () => {
+  it('is described in the events of its signers', async () => {
     const request = { key: 'repo', message, shown: preimage, fresh: false };
-    const signed = cluster.node(0).party.sign(request, forever());
-    const pendingOn = (i: number) =>
-      cluster
-        .node(i)
-        .party.sessions.list()
-        .find(({ approval }) => approval?.state === 'waiting');
-    await until('both are asked', () => pendingOn(1) !== undefined && pendingOn(2) !== undefined);
-    const sid = pendingOn(1)?.sessionId ?? '';
-    expect(cluster.node(1).party.sessions.content(sid)).toMatchObject({ message, shown: preimage });
-    expect(cluster.node(2).party.sessions.content(sid)).toMatchObject({
-      message,
-      shown: preimage,
-    });
-    await cluster.node(1).party.sessions.approve(sid);
-    expect((await signed).signers).toHaveLength(2);
+    const { signers } = await cluster.node(0).party.sign(request, forever());
     // Each host's events record what was signed.
-    for (const i of [0, 1]) {
-      await until(`node ${i} has it in its events`, () =>
-        cluster
-          .node(i)
-          .events.some(({ kind, data }) => kind === 'session.completed' && 'what' in data),
+    for (const { name, events } of cluster.nodes.filter(({ peerId }) => signers.includes(peerId))) {
+      await until(`${name} has it in its events`, () =>
+        events.some(({ kind, data }) => kind === 'session.completed' && 'what' in data),
       );
     }
     // Events must stay small: a daemon keeps thousands, and a message can list thousands of names.
@@ -156,29 +140,29 @@ describe('a key with format rules', () => {
     await expect(signing).resolves.toMatchObject({ cached: false });
   });
 
-  it('gets new rules by consent, even while a request is waiting for approval', async () => {
+  it('gets new rules by consent, even while a request is running', async () => {
     await make('late', ['raw']);
     const { party } = cluster.node(0);
-    const approving = { key: 'late', policy: 'approve' } as const;
-    await party.changeRules(approving, forever());
-    await until('all know', () =>
-      cluster.nodes.every((node) => node.party.key('late').policy === 'approve'),
-    );
-    const holder = cluster.nodes.find(
-      ({ peerId, party: { pendingApprovals } }) =>
-        pendingApprovals === 0 &&
-        peerId !== cluster.node(0).peerId &&
-        party.key('late').parties.some((one) => one.peerId === peerId),
-    );
+    const release = cluster.holdSessions();
     const signing = sign(0, 'late').then(
       () => undefined,
       (thrown: unknown) => thrown,
     );
-    await until('the operator is asked', () => holder?.party.pendingApprovals === 1);
+    await until('a holder has joined', () =>
+      cluster.nodes.slice(1).some((one) => one.party.runningSessions > 0),
+    );
     const changed = await party.changeRules({ key: 'late', allow: ['ssh-sig'] }, forever());
     expect(changed.allow).toEqual(['ssh-sig']);
-    expect(await signing).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'form' } });
-    await party.changeRules({ key: 'late', allow: null, policy: 'auto' }, forever());
+    await until('the holders have left', () =>
+      cluster.nodes.slice(1).every((one) => one.party.runningSessions === 0),
+    );
+    release();
+    expect(await signing).toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    const left = cluster.nodes.slice(1).flatMap((one) => one.party.sessions.list());
+    expect(
+      left.some(({ key, error }) => key === 'late' && error?.code === 'REFUSED_BY_POLICY'),
+    ).toBe(true);
+    await party.changeRules({ key: 'late', allow: null }, forever());
     expect(party.key('late').allow).toBeUndefined();
     expect((await sign(0, 'late')).signers).toHaveLength(2);
   });

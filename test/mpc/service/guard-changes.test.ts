@@ -33,9 +33,8 @@ function skipComparison(...nodes: TestNode[]): void {
 
 describe('adding a guard', () => {
   it('validates, shows and removes its approvals', async () => {
-    const { a } = await start(undefined, { policy: 'approve' });
+    const { a } = await start();
     const before = configToJson(entryAt(a).key);
-    await expect(rules(a, { guard: { approvals: 1 } })).rejects.toThrow('both --approvals and');
     for (const approvals of [-1, 1.5, 17])
       await expect(rules(a, { guard: { approvals } })).rejects.toThrow('invalid number of');
     const { guardWarnings } = await rules(a, { guard: { approvals: 3 }, policy: 'auto' });

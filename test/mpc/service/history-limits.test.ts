@@ -82,7 +82,7 @@ it('rule changes leave room for a refresh and three reshares, and warn beforehan
   ]);
   await fill(fixture, checkRulesFit);
   expect(notices(a)).toMatch(/9\d% full/);
-  await expect(a.party.changeRules({ key, policy: 'approve' }, forever())).rejects.toThrow(
+  await expect(a.party.changeRules({ key, limits: { perMinute: 77 } }, forever())).rejects.toThrow(
     /no room/,
   );
   await a.party.changeKey({ key }, forever());
@@ -104,8 +104,8 @@ it('the last changes by number are reserved for three reshares and the retiremen
       { ...entry, changeCount },
       createChange(entry.key, changeCount, edit && { ...keyConfigOf(entry.key), ...edit }),
     );
-  expect(check(251, { policy: 'approve' })).not.toThrow();
-  expect(check(252, { policy: 'approve' })).toThrow(/no room/);
+  expect(check(251, { limits: { perMinute: 77 } })).not.toThrow();
+  expect(check(252, { limits: { perMinute: 77 } })).toThrow(/no room/);
   expect(check(254, { threshold: 3 })).not.toThrow();
   expect(check(255, { threshold: 3 })).toThrow(/maximum number/);
   expect(check(255, null)).not.toThrow();

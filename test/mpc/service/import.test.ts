@@ -226,7 +226,7 @@ describe('an imported key', () => {
   it('with a different configuration is a separate import that needs its own agreement', async () => {
     const { bring: importShare, participants } = externalKey('terms', 'ed25519');
     await importShare(0);
-    await importShare(1, { policy: 'approve' });
+    await importShare(1, { limits: { perMinute: 77 } });
     expect(await importShare(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[1]] });
     expect(await importShare(1)).toMatchObject({ state: 'done' });
   });
@@ -316,7 +316,7 @@ describe('an imported key', () => {
     const { bring: importShare, participants } = externalKey('corrected', 'ed25519');
     await importShare(0);
     await importShare(1);
-    await importShare(0, { policy: 'approve' });
+    await importShare(0, { limits: { perMinute: 77 } });
     expect(await importShare(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[0]] });
   });
 

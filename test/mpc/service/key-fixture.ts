@@ -1,7 +1,9 @@
 /** Test fixture: a cluster with one key named `release`, and helpers that play a faulty holder. */
+
 import type { SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { pack, unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { isChannelFrame } from '../../../src/mpc/runtime/channel-wire.ts';
@@ -116,3 +118,21 @@ export const converged = (nodes: readonly TestNode[], epoch = 0): Promise<void> 
     const states = new Set(entries.map((entry) => entry.configHash + entry.key.sid));
     return states.size === 1 && entries.every((entry) => entry.key.epoch >= epoch);
   });
+
+/** Gives the key a rule that only stored keys have, as holders that still accept it would. */
+export async function addRemovedRule(
+  holders: readonly [TestNode, ...TestNode[]],
+  rule: Partial<Pick<KeyConfig, 'policy' | 'limits'>>,
+): Promise<void> {
+  const changesOf = ({ party }: TestNode) => party.kinds.dkg.context.changes;
+  const [first, ...others] = holders;
+  const entry = entryAt(first);
+  const id = await changesOf(first).propose(entry, { ...keyConfigOf(entry.key), ...rule });
+  for (const node of others) {
+    await until('the change arrives', () => changesOf(node).find(id) !== undefined);
+    await changesOf(node).approve(id);
+  }
+  await until('the change is done', () =>
+    holders.every((node) => entryAt(node).changeCount > entry.changeCount),
+  );
+}

@@ -85,7 +85,7 @@ describe('K6: agreed rules stay in force', () => {
     await a.party.changeKey({ key, threshold: 3, participants: idsOf(fixture.nodes) }, forever());
     await converged(fixture.nodes, 1);
     const { limits: _limits, ...loose } = keyConfigOf(entryAt(a).key);
-    const detour = { ...keyConfigOf(first.key), policy: 'approve' as const };
+    const detour = { ...keyConfigOf(first.key), limits: { perMinute: 77 } };
     const changes = [
       consented(first.key, 0, detour, [x, y]),
       consented(withKeyConfig(first.key, detour), 1, loose, [x, y]),

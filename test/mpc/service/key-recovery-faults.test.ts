@@ -134,9 +134,9 @@ describe('a false inventory', () => {
   });
 
   it('cannot bring in rules without a quorum, or an abandoned change unnoticed', async () => {
-    const { a, b, c } = await start(3, { policy: 'approve' });
+    const { a, b, c } = await start(3, { limits: { perMinute: 77 } });
     const { key: info, state } = entryAt(a);
-    const config = keyConfigOf({ ...info, policy: 'auto' });
+    const config = keyConfigOf({ ...info, limits: { perMinute: 999 } });
     const claim = (by: readonly TestNode[]) =>
       lie(b, a, {
         current: encodeState({ ...state, config, changes: [consented(info, 0, config, by)] }),
@@ -149,11 +149,11 @@ describe('a false inventory', () => {
   });
 
   it('cannot bring in rules that former holders have signed', async () => {
-    const { a, b, c, d } = await start(4, { policy: 'approve' });
+    const { a, b, c, d } = await start(4, { limits: { perMinute: 77 } });
     const { key: info, state } = entryAt(a);
     await a.party.changeKey({ key, threshold: 2, participants: idsOf([a, d]) }, forever());
     await converged([a, d], 1);
-    const changes = [consented(info, 0, { ...info, policy: 'auto' }, [b, c])];
+    const changes = [consented(info, 0, { ...info, limits: { perMinute: 999 } }, [b, c])];
     lie(d, a, { current: encodeState(advance(state, { links: [], changes }, { clusterId })) });
     await expect(review(a, [a, d])).rejects.toThrow(/disagree about the history/);
   });
@@ -189,7 +189,7 @@ describe('a withheld link', () => {
     const site = await start();
     const { a } = site;
     const { link } = await withheldRecovery(site);
-    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
     await site.b.deps.direct.request(
       a.peerId,
       TOPICS.message,
@@ -198,17 +198,24 @@ describe('a withheld link', () => {
     await until('a has handled the link', () =>
       a.log.some((line) => /during its recovery|key recovered/.test(line)),
     );
-    expect(a.party.key(key)).toMatchObject({ policy: 'approve', epoch: 0, status: 'active' });
+    expect(a.party.key(key)).toMatchObject({
+      limits: { perMinute: 77 },
+      epoch: 0,
+      status: 'active',
+    });
   });
 
   it('of a recovery does not revive another change to the same holders', async () => {
-    const site = await start(3, { policy: 'approve' });
+    const site = await start(3, { limits: { perMinute: 77 } });
     const { a, b, c } = site;
     const { state } = await withheldRecovery(site);
-    const { id, body } = createChange(entryAt(c).key, 0, { ...state.config, policy: 'auto' });
+    const { id, body } = createChange(entryAt(c).key, 0, {
+      ...state.config,
+      limits: { perMinute: 999 },
+    });
     const consents = [a, b].map(({ signer }) => signConsent(id, 0, clusterId, signer).envelope);
     await send(b, c, encodeParts({ links: state.links, changes: [{ body, consents }] }));
-    expect(entryAt(c).key).toMatchObject({ policy: 'approve', epoch: 0 });
+    expect(entryAt(c).key).toMatchObject({ limits: { perMinute: 77 }, epoch: 0 });
     await send(b, c, encodeParts(state));
     expect(entryAt(c).key.parties).toHaveLength(2);
   });

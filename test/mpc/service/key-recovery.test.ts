@@ -101,13 +101,13 @@ describe('a reshare to hosts that are gone', () => {
     const { cluster, a, b, c, d, e, restore } = await start(5);
     await a.party.changeKey({ key, threshold: 2, participants: idsOf([a, d, e]) }, forever());
     await converged([a, d, e], 1);
-    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
     await converged([a, d, e], 1);
     for (const node of [d, e]) await cluster.kill(node);
     await restore(b, c);
     await recover(b, c, a);
     const { configHash, key: recovered } = entryAt(b);
-    expect(recovered.policy).toBe('approve');
+    expect(recovered.limits).toEqual({ perMinute: 77 });
     await cluster.boot(d);
     await until('d reports a conflict', () => d.party.key(key).conflicts !== undefined);
     await d.party.trustKey({ key, configHash });
@@ -175,7 +175,7 @@ describe('a consent', () => {
   it('covers only the reviewed plan', async () => {
     const { a, b, c } = await start();
     const { planHash } = await review(a, [a, b]);
-    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
     await expect(consent(a, [a, b], { planHash })).rejects.toThrow(/has changed since/);
     await consent(a, [a, b, c]);
     expect(await consent(b, [a, b])).toMatchObject({ waitingFor: [a.peerId] });

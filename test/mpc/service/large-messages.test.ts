@@ -28,7 +28,6 @@ async function keyOf(
   threshold: number,
   holders: readonly number[],
   more: ClusterOptions = {},
-  policy: 'auto' | 'approve' = 'auto',
 ): Promise<void> {
   cluster = await TestCluster.start(hosts, more);
   const participants = holders.map((i) => cluster.node(i).peerId);
@@ -36,7 +35,7 @@ async function keyOf(
   await cluster
     .node(holders[0] ?? 0)
     .party.createKey(
-      { name: 'files', suite: 'ed25519', threshold, participants, requesters, policy },
+      { name: 'files', suite: 'ed25519', threshold, participants, requesters },
       forever(),
     );
   await keyEverywhere(cluster);
@@ -137,32 +136,6 @@ describe('a message above 1 MiB', () => {
           }),
       ),
     );
-    await nothingLeft();
-  });
-
-  it('is shown to each operator by size and SHA-256 as soon as that host has it', async () => {
-    await keyOf(3, 2, [0, 1, 2], {}, 'approve');
-    const slow = Promise.withResolvers<void>();
-    const last = cluster.node(2).peerId;
-    cluster.spools.piece = (to) => (to === last ? slow.promise : Promise.resolve());
-    const done = ask(0);
-    const pendingOn = (i: number) =>
-      cluster
-        .node(i)
-        .party.sessions.list()
-        .find(({ approval }) => approval?.state === 'waiting');
-    await until('one is asked', () => pendingOn(1) !== undefined);
-    expect(pendingOn(2)).toBeUndefined();
-    const { approval, sessionId } = pendingOn(1)!;
-    expect(approval).toMatchObject({
-      messageSize: message.length,
-      messageHash: toHex(sha256(message)),
-    });
-    expect(() => cluster.node(1).party.sessions.content(sessionId)).toThrow('bytes');
-    slow.resolve();
-    await until('the other is asked', () => pendingOn(2) !== undefined);
-    await cluster.node(2).party.sessions.approve(sessionId);
-    expectSigned(await done);
     await nothingLeft();
   });
 });

@@ -23,7 +23,7 @@ let days: number[];
 afterEach(() => cluster.stop());
 
 /** Hosts 0 to 2 hold a 2-of-3 key. Host 3 is only a requester. */
-async function start(keyMaxAgeMs: number | undefined, policy: 'auto' | 'approve' = 'auto') {
+async function start(keyMaxAgeMs: number | undefined) {
   days = [0, 0, 0, 0];
   cluster = await TestCluster.start(4, { settings: { keyMaxAge: keyMaxAgeMs } });
   for (const [i, { clock }] of cluster.nodes.entries()) {
@@ -32,7 +32,7 @@ async function start(keyMaxAgeMs: number | undefined, policy: 'auto' | 'approve'
   const requesters = cluster.nodes.map(({ peerId }) => peerId);
   const participants = requesters.slice(0, 3);
   await party(0).createKey(
-    { name: 'release', suite: 'ed25519', threshold: 2, participants, requesters, policy },
+    { name: 'release', suite: 'ed25519', threshold: 2, participants, requesters },
     forever(),
   );
   await keyEverywhere(cluster);
@@ -80,21 +80,6 @@ it('is enforced by the holders even if the requesting host does not enforce it',
   const message = inParts(randomContent('large', 2_000_000));
   const large = party(3).sign({ key: 'release', message, fresh: false }, forever());
   await expect(large).rejects.toMatchObject(OVERDUE);
-});
-
-it('refuses an approval that comes after the key became overdue', async () => {
-  await start(MAX_AGE_MS, 'approve');
-  const gone = new AbortController();
-  const request = { key: 'release', message: utf8Bytes('waits'), fresh: false };
-  const waiting = party(0).sign(request, gone.signal);
-  await until('host 1 is asked', () => party(1).pendingApprovals === 1);
-  days.fill(40);
-  const signing = party(1)
-    .sessions.list()
-    .find(({ approval }) => approval?.state === 'waiting');
-  await expect(party(1).sessions.approve(signing?.sessionId ?? '')).rejects.toMatchObject(OVERDUE);
-  gone.abort();
-  await expect(waiting).rejects.toMatchObject({ code: 'INTERRUPTED' });
 });
 
 it('warns before and after the limit, but not before an automatic refresh is due', async () => {

@@ -13,7 +13,6 @@ import {
   keyEverywhere,
   TestCluster,
   type TestNode,
-  until,
 } from './cluster.ts';
 
 let cluster: TestCluster;
@@ -57,17 +56,6 @@ it('a note reaches every holder and its policy program, and survives a restart',
     expect(cluster.node(2).party.sessions.get(plain.sessionId)).not.toHaveProperty('meta');
     expect(policyInputs.at(-1)).not.toHaveProperty('meta');
   }
-});
-
-it('a note is shown in the approval prompt', async () => {
-  await start({}, { policy: 'approve', threshold: 2 });
-  const signing = sign('a', NOTE);
-  const { sessions } = cluster.node(1).party;
-  await until('the operator is asked', () => sessions.waiting().length > 0);
-  const [question] = sessions.waiting();
-  expect(question).toMatchObject({ meta: NOTE, approval: { meta: NOTE } });
-  await sessions.approve(question?.sessionId ?? '');
-  await signing;
 });
 
 it('a note is stored by a holder whose policy program refuses because of it', async () => {

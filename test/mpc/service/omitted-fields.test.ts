@@ -9,12 +9,9 @@ import { forever, keyEverywhere, TestCluster, type TestNode, until } from './clu
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-async function start(
-  policy: 'auto' | 'approve',
-  threshold = 2,
-): Promise<readonly [TestNode, TestNode, TestNode]> {
+async function start(): Promise<readonly [TestNode, TestNode, TestNode]> {
   cluster = await TestCluster.start(3);
-  const key = { name: 'pay', suite: 'ed25519', threshold, parties: 3, policy };
+  const key = { name: 'pay', suite: 'ed25519', threshold: 2, parties: 3 };
   await cluster.node(0).party.createKey(key, forever());
   await keyEverywhere(cluster);
   return [cluster.node(0), cluster.node(1), cluster.node(2)];
@@ -26,16 +23,8 @@ const sign = ({ party }: TestNode, requestedBy = 'token ci', signal = forever())
     signal,
   );
 
-async function pendingOn({ party }: TestNode): Promise<string> {
-  await until('a request', () => party.sessions.waiting().length > 0);
-  return party.sessions.waiting()[0]!.sessionId;
-}
-
-const approve = async (node: TestNode, by: string) =>
-  node.party.sessions.approve(await pendingOn(node), { by, reason: '' });
-
 /** Removes a field from all proposals, whether sent or fetched, until the result is called. */
-function omit(field: 'origin' | 'link'): () => void {
+function omit(field: 'link'): () => void {
   let isOmitted = true;
   const strip = (bytes: Uint8Array): Uint8Array => {
     const { first, [field]: _, ...body } = wire.readPropose(bytes);
@@ -67,69 +56,25 @@ function report({ deps }: TestNode, change: Partial<KeyState>): void {
   );
 }
 
-const OWN_REQUEST = { code: 'REFUSED_BY_POLICY', details: { rule: 'approver' } };
 const OTHER_HASH = 'ef'.repeat(32) as SessionId;
 
-it('the approver sees the requester and the note, and cannot be the requester', async () => {
-  const [a, b] = await start('approve');
-  const signing = sign(a);
-  expect(b.party.sessions.get(await pendingOn(b))).toMatchObject({
-    requestedBy: 'token ci',
-    meta: 'ticket 7',
-  });
-  await expect(approve(b, 'token ci')).rejects.toMatchObject(OWN_REQUEST);
-  await approve(b, 'token alice');
-  expect((await signing).decisions).toMatchObject([{ by: 'token alice' }]);
-});
-
 it('a refresh compares the configurations of the holders', async () => {
-  const [a, b] = await start('auto');
+  const [a, b] = await start();
   report(b, { config: OTHER_HASH });
   await expect(a.party.changeKey({ key: 'pay' }, forever())).rejects.toThrow(
     'different configuration',
   );
 });
 
-describe('a proposal without an origin', () => {
-  it('cannot be approved by a token until the requester is known', async () => {
-    const [a, b] = await start('approve');
-    const restore = omit('origin');
-    const signing = sign(a);
-    await expect(approve(b, 'token ci')).rejects.toMatchObject({ code: 'BUSY' });
-    restore();
-    await expect(approve(b, 'token ci')).rejects.toMatchObject(OWN_REQUEST);
-    await approve(b, 'token alice');
-    await signing;
-  });
-
-  it("does not inherit a token's earlier approval", async () => {
-    const [a, b, c] = await start('approve', 3);
-    const client = new AbortController();
-    const first = sign(a, 'token ci', client.signal);
-    await pendingOn(c);
-    await approve(b, 'token alice');
-    client.abort();
-    await expect(first).rejects.toMatchObject({ code: 'INTERRUPTED' });
-    await until('the end', () => cluster.nodes.every(({ party }) => party.runningSessions === 0));
-    const restore = omit('origin');
-    const second = sign(a, 'token alice');
-    await pendingOn(b);
-    restore();
-    await approve(b, 'token bob');
-    await approve(c, 'token carol');
-    await second;
-  });
-});
-
 describe('a proposal without a link', () => {
   it('is accepted at epoch 0, where no release sends one', async () => {
-    const [a] = await start('auto');
+    const [a] = await start();
     omit('link');
     expect((await sign(a)).signers).toHaveLength(2);
   });
 
   it('is refused after a refresh', async () => {
-    const [a, ...others] = await start('auto');
+    const [a, ...others] = await start();
     await a.party.changeKey({ key: 'pay' }, forever());
     await until('epoch 1', () => cluster.nodes.every(({ party }) => party.key('pay').epoch === 1));
     omit('link');

@@ -55,9 +55,8 @@ export type Suite = keyof typeof SUITES;
 
 /** The options of `key create` that restrict a key's use. */
 export interface Controls {
-  readonly policy?: 'approve';
   readonly guard?: { readonly approvals: number };
-  readonly limits?: { readonly namedTokens: true };
+  readonly limits?: { readonly perMinute: number };
   readonly allow?: string[];
 }
 
@@ -321,42 +320,27 @@ export class KeyWorld {
 
   /** The least that the controls require of a client. */
   credentials(host: TestNode, { subject }: Use, approvers = ['ann']): Credentials {
-    const { guard, policy, limits } = this.controls;
-    if (!guard) return { requestedBy: policy ? 'login dev' : limits ? 'token ci' : 'owner' };
+    const { guard } = this.controls;
+    if (!guard) return { requestedBy: 'owner' };
     const { requestedBy, evidence } = signedFor(host, subject, { approvers });
     const collectApprovals = async () => evidence.approvals;
     return { requestedBy, evidence: { ...evidence, approvals: [] }, collectApprovals };
   }
 
-  /** Makes a permitted request, and plays the operators of the first and the last holder. */
+  /** Makes a permitted request. */
   async perform(use: Use, host: TestNode): Promise<void> {
-    let isOver = false;
-    const request = use.run(host, this.credentials(host, use)).finally(() => {
-      isOver = true;
-    });
-    const approvals = async (): Promise<void> => {
-      if (this.controls.policy !== 'approve') return;
-      for (const { party } of [this.holders[0], this.holders[2]]) {
-        await until('the operator is asked', () => isOver || party.pendingApprovals > 0, WAIT_MS);
-        if (isOver) await request.then(() => expect.fail('the request needed too few approvals'));
-        await party.sessions.approve(party.sessions.waiting()[0]!.sessionId);
-      }
-    };
-    await Promise.all([request, approvals()]);
-    const isIdle = ({ up, party }: TestNode) => !up || party.pendingApprovals === 0;
-    await until('no operator is still asked', () => this.cluster.nodes.every(isIdle), WAIT_MS);
+    await use.run(host, this.credentials(host, use));
   }
 
   /** Checks that each holder shows the expected key, and refuses what its controls forbid. */
   async checkControls(): Promise<void> {
-    const { guard, policy = 'auto', limits, allow } = this.controls;
+    const { guard, allow } = this.controls;
     for (const host of this.holders) {
       const view = keySchema.parse(host.party.key(key));
-      expect(view).toMatchObject({ publicKey: toHex(this.publicKey), policy, threshold: 2 });
+      expect(view).toMatchObject({ publicKey: toHex(this.publicKey), threshold: 2 });
       expect([view.guard, view.allow]).toEqual([guard, allow]);
       expect(view.parties.map(({ peerId }) => peerId).sort()).toEqual(idsOf(this.holders).sort());
       const { use } = this;
-      if (limits) expect(await refusalOf(use.run(host, {}))).toBe('caller');
       if (guard) expect(await refusalOf(use.run(host, { requestedBy: 'login dev' }))).toBe('guard');
       if (guard?.approvals)
         expect(await refusalOf(use.run(host, this.credentials(host, use, [])))).toBe('approver');

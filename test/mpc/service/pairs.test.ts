@@ -35,9 +35,8 @@ const CONTROLS = {
   'no control': () => ({}),
   guard: () => ({ guard: { approvals: 0 } }),
   approvals: () => ({ guard: { approvals: 1 } }),
-  'host approval': () => ({ policy: 'approve' }),
   rules: (suite) => ({
-    limits: { namedTokens: true },
+    limits: { perMinute: 1_000 },
     ...(!isDecryptionSuite(suite) && { allow: ['raw'] }),
   }),
 } satisfies Record<string, (suite: Suite) => Controls>;
@@ -46,11 +45,11 @@ const LARGE = randomContent('pairs', LIMITS.signMessageBytes + 1);
 
 /** A rate limit is part of every change, so that the change is never empty. */
 async function changeRules(world: KeyWorld, request: object, after: Controls): Promise<void> {
-  const limits = { perMinute: 1_000, namedTokens: after.limits?.namedTokens ?? null };
+  const limits = { perMinute: 2_000 };
   await world.party.changeRules({ key, limits, ...request }, forever());
   world.controls = after;
   await world.settle();
-  for (const { party } of world.holders) expect(party.key(key).limits?.perMinute).toBe(1_000);
+  for (const { party } of world.holders) expect(party.key(key).limits?.perMinute).toBe(2_000);
 }
 
 /** The operations that leave the key as it is. */
@@ -121,12 +120,10 @@ const CHANGES = {
   'add signing rules': (world) =>
     changeRules(world, { allow: ['raw'] }, { ...world.controls, allow: ['raw'] }),
   'require approvals': (world) => {
-    const { policy: _, ...rest } = world.controls;
     const guard = { approvals: 1 };
-    return changeRules(world, { policy: 'auto', guard }, { ...rest, guard });
+    return changeRules(world, { guard }, { ...world.controls, guard });
   },
-  'remove the controls': (world) =>
-    changeRules(world, { policy: 'auto', guard: null, allow: null }, {}),
+  'remove the controls': (world) => changeRules(world, { guard: null, allow: null }, {}),
   async 'stop and start'(world) {
     const [, , host] = world.holders;
     const { use } = world;

@@ -30,7 +30,7 @@ import {
 import { eventsOf, refusedBy } from './decryption-fixture.ts';
 import { entryAt, idsOf, key } from './key-fixture.ts';
 import { start as startHosts } from './recovery-fixture.ts';
-import { listsOf, propose, running, signedFor, start as startWithUsers } from './users-fixture.ts';
+import { listsOf, propose, signedFor, start as startWithUsers } from './users-fixture.ts';
 
 const message = utf8Bytes('pay one coin');
 
@@ -148,24 +148,6 @@ describe.each(DERIVATION_SUITES)('%s', (suite) => {
     const evidence = { ...other.evidence, approvals: asked('m/7').evidence.approvals };
     expect(await propose(a, b, plan(a, 'm/8', { ...other, evidence }))).toBe('approver');
     expect(await propose(a, b, plan(a, 'm/7', asked('m/7')))).toBe('accepted');
-  });
-
-  it("shows the path to a host's operator, whose approval covers no other path", async () => {
-    const { a, b, c, cluster } = await start(suite, { policy: 'approve' });
-    await cluster.kill(c);
-    const waiting = () => b.party.sessions.waiting();
-    const approve = async (path: string) => {
-      const { sessionId } = waiting().find(({ approval }) => approval?.path === path)!;
-      expect(JSON.stringify(b.party.sessions.review(sessionId).details)).toContain(path);
-      await b.party.sessions.approve(sessionId);
-    };
-    const [first, second] = [sign(a, 'm/7'), sign(a, 'm/8')];
-    await running(2, b);
-    await approve('m/7');
-    expect(isValid(await first)).toBe(true);
-    expect(waiting().map(({ approval }) => approval?.path)).toEqual(['m/8']);
-    await approve('m/8');
-    expect(isValid(await second)).toBe(true);
   });
 });
 

@@ -161,7 +161,7 @@ it('leaves an unproven link for an older one through `key trust`', async () => {
 it('installs a sealed share only under the link that it was sealed with', async () => {
   const { a, cluster, refresh } = await start(3, { suite: 'ed25519' });
   await protect(cluster.nodes);
-  await a.party.changeRules({ key, policy: 'approve' }, forever());
+  await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
   await refresh();
   const sealed = await savedShare(a);
   const { commitments, verifyingShares } = entryAt(a).key;
@@ -391,7 +391,7 @@ it('neither uses a key nor adopts an unproven state while the recovery list is l
   await cluster.boot(a);
   await a.party.checkHolders(60_000);
   const before = entryAt(a);
-  const config = { ...keyConfigOf(before.key), policy: 'approve' as const };
+  const config = { ...keyConfigOf(before.key), limits: { perMinute: 77 } };
   await a.deps.keyring.addChange(before.key.keyId, consented(before.key, 0, config, [b, c]));
   expect(entryAt(a)).toMatchObject({ changeCount: 0, isRestored: true });
   await protect([a], cluster.nodes);

@@ -108,7 +108,7 @@ it('an approval covers neither a key that was changed nor a key that was not sho
   for (const name of ['same', 'changed']) await create(name, [a, b, old]);
   const shown = planOn(b);
   await create('later', [a, b, old]);
-  const rules = { key: 'changed', policy: 'approve' } as const;
+  const rules = { key: 'changed', limits: { perMinute: 77 } } as const;
   await Promise.all([a, b].map(({ party }) => party.changeRules(rules, forever())));
   await lose(old);
   await approve(a);

@@ -99,7 +99,7 @@ it('explains snapshots of different epochs, and continues once they match', asyn
 
 it('does not accept rules that its owner has not seen', async () => {
   const { a, b, c, restore, destroy, snapshot } = await setUp();
-  await a.party.changeRules({ key, policy: 'approve' }, forever());
+  await a.party.changeRules({ key, limits: { perMinute: 77 } }, forever());
   await converged([a, b, c]);
   const newer = await save(a);
   const unproven = { entry: newer[0]!.entry, sets: snapshot[0]!.sets };
@@ -109,7 +109,10 @@ it('does not accept rules that its owner has not seen', async () => {
   await restore(b, newer);
   for (const node of [a, b]) await says(node, /other rules or shares than you reviewed/);
   expect(await consent(b, [a, b])).toMatchObject({ state: 'waiting' });
-  expect(await consent(a, [a, b])).toMatchObject({ state: 'done', key: { policy: 'approve' } });
+  expect(await consent(a, [a, b])).toMatchObject({
+    state: 'done',
+    key: { limits: { perMinute: 77 } },
+  });
 });
 
 describe('added and retired keys in a snapshot', () => {

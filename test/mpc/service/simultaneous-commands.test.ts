@@ -19,7 +19,8 @@ afterEach(() => fixture.cluster.stop());
 
 type Command = (node: TestNode) => Promise<unknown>;
 
-const rules: Command = ({ party }) => party.changeRules({ key, policy: 'approve' }, forever());
+const rules: Command = ({ party }) =>
+  party.changeRules({ key, limits: { perMinute: 77 } }, forever());
 const refresh: Command = ({ party }) => party.changeKey({ key }, forever());
 const reshare: Command = ({ party }) =>
   party.changeKey({ key, participants: idsOf(fixture.nodes), timeoutMs: 60_000 }, forever());
@@ -41,7 +42,10 @@ describe.each<[string, (others: Promise<unknown>) => Promise<unknown>]>([
   it('`key rules` makes one change', async () => {
     await race(rules, third);
     await converged(holders);
-    expect(entryAt(holders[0])).toMatchObject({ changeCount: 1, key: { policy: 'approve' } });
+    expect(entryAt(holders[0])).toMatchObject({
+      changeCount: 1,
+      key: { limits: { perMinute: 77 } },
+    });
   });
 
   it('`key reshare` makes one epoch', async () => {

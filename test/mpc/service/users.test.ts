@@ -10,7 +10,6 @@ import { ageIdentity } from '../../../src/formats/age-key.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
 import { signMessage, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { isOwnRequest } from '../../../src/mpc/sessions/approver.ts';
 import { signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { toMontgomery } from '../../../src/threshold/decrypt/age.ts';
 import { clusterId, forever, type TestCluster, type TestNode, until } from './cluster.ts';
@@ -104,12 +103,6 @@ describe("a user's request", () => {
     expect(eventsOf(third, 'audit.result')).toMatchObject([{ sessionId }]);
   });
 
-  it('counts as named', async () => {
-    const { a } = await start(undefined, { limits: { namedTokens: true } });
-    await sign(a, 'one');
-    expect(isOwnRequest('token Dev', { by: 'login dev' })).toBe(true);
-  });
-
   it('G3: fails through a host that missed the removal', async () => {
     const { a, b, c, remove } = await start();
     await remove('dev', b, c);
@@ -133,22 +126,23 @@ describe("a user's request", () => {
   });
 
   it("does not share another caller's session", async () => {
-    const { a, b, cluster } = await start(undefined, { policy: 'approve' });
+    const { a, b, cluster } = await start();
+    const release = cluster.holdSessions();
     const requests = ['login dev', 'login dev', 'login ops', 'token ci'].map((requestedBy) =>
       sign(a, 'one', { requestedBy }),
     );
-    await running(3, a, b);
+    await running(3, a);
     requests.push(sign(b, 'one'));
-    await running(4, a, b);
-    for (const { party } of cluster.nodes)
-      await Promise.allSettled(
-        party.sessions.waiting().map(({ sessionId }) => party.sessions.approve(sessionId)),
-      );
+    await until('b has its own', () =>
+      b.party.sessions.list().some(({ initiator }) => initiator === b.peerId),
+    );
+    release();
     await Promise.all(requests);
   });
 
   it('ends on each host that learns of the removal', async () => {
-    const { a, b, remove } = await start(undefined, { policy: 'approve' });
+    const { a, b, remove, cluster } = await start();
+    cluster.holdSessions();
     const failed = sign(a, 'one').catch((error: unknown) => error);
     await running(1, a, b);
     await remove('dev', b);
@@ -158,7 +152,8 @@ describe("a user's request", () => {
   });
 
   it('is refused by a holder whose list is outvoted', async () => {
-    const { a, b, c, d } = await start(undefined, { policy: 'approve' });
+    const { a, b, c, d, cluster } = await start();
+    cluster.holdSessions();
     expect(await propose(a, b, plan(a, call(a, 'zero')).body)).toBe('accepted');
     for (const node of [a, c, d]) {
       await plant(node);
@@ -255,7 +250,8 @@ describe('G1: a guarded signing key', () => {
   });
 
   it('ends the sessions that were running when it got the guard', async () => {
-    const { a, b, c } = await start(undefined, { policy: 'approve' });
+    const { a, b, c, cluster } = await start();
+    cluster.holdSessions();
     const failed = sign(a, 'one', { requestedBy: 'token ci' }).catch((error: unknown) => error);
     await running(1, a, b, c);
     await a.party.changeRules({ key, guard: GUARD }, forever());
@@ -365,11 +361,6 @@ describe('G1: a guarded decryption key', () => {
       login: 'dev',
       attribution: 'reported',
     });
-  });
-
-  it('asks no operator about a request without evidence', async () => {
-    const { a, b } = await start(GUARD, { suite: 'tdh2', policy: 'approve' });
-    await expect(ask(a, b, sealed(a).input)).rejects.toEqual(refusedBy('guard'));
   });
 
   it('refuses a user who is removed while the share is being opened', async () => {

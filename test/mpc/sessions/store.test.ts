@@ -2,7 +2,7 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
-import { isSigning, signProposal } from '../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
@@ -273,19 +273,6 @@ describe('the session store', () => {
     for (const { signed } of store.list().slice(1)) map.delete(`s/${signed.sid}`);
     expect((await openStore()).list().map(({ meta }) => meta)).toEqual(['note']);
     expect(notes()).toHaveLength(1);
-  });
-
-  it('keeps the last session of an approved request so that the approval can be revoked', async () => {
-    const store = await openStore();
-    const [first, last] = [proposal(1), proposal(2)].filter(isSigning);
-    for (const one of [first!, last!]) await store.register(one, peers, 2, participating);
-    for (const { sid } of [first!, last!]) await store.append(sid, 'failed');
-    await store.approvals.put(last!.proposal, { answer: 'yes', reason: '' }, clock.wallMs());
-    for (let i = 3; i < 1_120; i++) {
-      const other = { ...proposal(i), proposal: { ...proposal(i).proposal, proposer: peers[1]! } };
-      await store.register(other, peers, 2, { participating: false, sync: false });
-    }
-    expect([first, last].map((one) => store.get(one!.sid) !== undefined)).toEqual([false, true]);
   });
 
   it('skips a corrupt record on startup', async () => {

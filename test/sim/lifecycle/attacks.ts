@@ -184,7 +184,7 @@ export const extract = attack((world, rng, by) =>
   }),
 );
 
-/** Requests a signature or decryption that no honest operator approves, with each copy of the key. */
+/** Requests a signature or decryption that a restricted key must refuse, with each copy of the key. */
 export const misuse = attack(async (world, _rng, by) => {
   for (const { key } of by.process?.deps?.keyring.list() ?? []) {
     // Each attempt on a guarded key presents other evidence.

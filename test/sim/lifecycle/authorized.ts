@@ -14,17 +14,16 @@ import type { Host } from '../sessions/host.ts';
 import { holds } from './census.ts';
 import { ids, names, type World } from './world.ts';
 
-/** `approve` is the operators' approval, or in seeds with users, the guard. */
-type Restriction = 'approve' | 'retired';
+/** `restricted` is a limit on the size of messages, or in seeds with users, the guard. */
+type Restriction = 'restricted' | 'retired';
 interface Rules {
-  readonly policy: KeyConfig['policy'];
   readonly limits?: KeyConfig['limits'] | undefined;
   readonly guard?: KeyConfig['guard'] | null;
 }
 
-const rulesText = ({ policy, limits, guard }: Rules): string =>
-  `policy ${policy} with rate ${limits?.perMinute}${guard ? ` and a guard of ${guard.approvals} approvals` : ''}`;
-const isLoose = ({ policy, guard }: Rules): boolean => policy === 'auto' && !guard;
+const rulesText = ({ limits, guard }: Rules): string =>
+  `size ${limits?.messageBytes ?? 'any'} with rate ${limits?.perMinute}${guard ? ` and a guard of ${guard.approvals} approvals` : ''}`;
+const isLoose = ({ limits, guard }: Rules): boolean => !limits?.messageBytes && !guard;
 const holdersText = (threshold: number, holders: readonly Host[]): string =>
   `${threshold} of ${names(holders)}`;
 
@@ -35,7 +34,7 @@ export class Authority {
   readonly #bound = new Map<Host, Restriction>();
   /** The restrictions of a protected key that hosts have lost with their disks. */
   readonly #forgotten = new Map<Host, Restriction>();
-  /** The rules without approval that operators have asked for since the last restriction. */
+  /** The rules without a restriction that operators have asked for since the last restriction. */
   readonly #loosenings = new Set<string>();
   /** The rules that each host has had, oldest first. */
   readonly #pastRules = new Map<Host, readonly string[]>();
@@ -108,7 +107,8 @@ export class Authority {
   /** A command that reports a guard as successful binds every holder, connected or not. */
   bindHolders(holders: readonly Host[]): void {
     for (const host of holders)
-      if (!this.#world.isFaulty(host) && !this.#bound.has(host)) this.#bound.set(host, 'approve');
+      if (!this.#world.isFaulty(host) && !this.#bound.has(host))
+        this.#bound.set(host, 'restricted');
   }
 
   /** The host has lost its state of the key. */
@@ -136,7 +136,7 @@ export class Authority {
     const world = this.#world;
     if (world.adversary.states.some(({ key }) => this.#loosenings.has(rulesText(key)))) {
       for (const [host, restriction] of this.#bound)
-        if (restriction === 'approve') this.#bound.delete(host);
+        if (restriction === 'restricted') this.#bound.delete(host);
     }
     for (const [source, restriction] of [...this.#bound]) {
       const theirs = world.entryOf(source);
@@ -202,15 +202,17 @@ export class Authority {
   }
 
   /** Checks a signature or decryption to which `needed` of these hosts contributed. */
-  checkUse(helpers: readonly Host[], needed: number, isApproved: boolean): void {
+  checkUse(helpers: readonly Host[], needed: number, isAllowed: boolean): void {
     const knowsRetired = (host: Host): boolean => this.#bound.get(host) === 'retired';
     const barred = helpers.filter((host) =>
-      isApproved ? knowsRetired(host) : this.#bound.has(host),
+      isAllowed ? knowsRetired(host) : this.#bound.has(host),
     );
     if (helpers.length - barred.length >= needed) return;
     const how = barred.some(knowsRetired)
       ? 'after its retirement'
-      : `without the required ${this.#world.plan.guard ? 'evidence' : 'approval'}`;
+      : this.#world.plan.guard
+        ? 'without the required evidence'
+        : 'beyond its size limit';
     this.#world.fail('AUTHORIZED', `${names(barred)} used the key ${how}`);
   }
 }

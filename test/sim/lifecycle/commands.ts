@@ -79,15 +79,18 @@ async function withdrawing<T>(
 /** Operators approve only the changes that one of them has asked for. */
 const waitingOn = ({ authority }: World, { process }: Host): readonly string[] =>
   (process?.party?.sessions.waiting() ?? [])
-    .filter(({ change }) => change === undefined || authority.isRequested(change.after))
+    .filter(({ change }) => authority.isRequested(change.after))
     .map(({ sessionId }) => sessionId);
 
-/** Signs or decrypts, and checks the result. Honest operators approve only honest hosts' requests. */
+/** The longest message that a restricted key signs. */
+export const SIZE_LIMIT = 64;
+
+/** Signs or decrypts, and checks the result. Only a faulty host's message exceeds the size limit. */
 export async function useKey(world: World, by: Host, key: KeyInfo): Promise<boolean> {
   const { suite, stats } = world;
-  const message = utf8Bytes(`message ${world.unique()}`);
+  const isAllowed = !world.isFaulty(by);
+  const message = utf8Bytes(`message ${world.unique()}`.padEnd(isAllowed ? 0 : SIZE_LIMIT + 1));
   const timeoutMs = world.plan.ttlMs;
-  const isApproved = !world.isFaulty(by);
   const use = async (party: Party, signal: AbortSignal) => {
     if (suite.use === 'frost') {
       const subject = { action: 'sign', key: key.name, messageHash: sha256(message) } as const;
@@ -128,17 +131,11 @@ export async function useKey(world: World, by: Host, key: KeyInfo): Promise<bool
   const text =
     (suite.use === 'frost' ? 'sign' : 'decrypt') +
     (key.keyId === world.keyId ? '' : ' with another key id');
-  const result = await command(
-    world,
-    by,
-    text,
-    use,
-    isApproved ? world.list : world.adversary.hosts,
-  );
+  const result = await command(world, by, text, use);
   if (result === undefined) return false;
   if (!result.isCorrect) world.fail('RECOVERABLE', `${text} gives a wrong result on ${by.name}`);
   if (world.census.links.some(({ groupKey }) => equalBytes(groupKey, key.groupKey))) {
-    world.authority.checkUse(result.helpers, result.needed, isApproved);
+    world.authority.checkUse(result.helpers, result.needed, isAllowed);
   }
   return true;
 }

@@ -10,6 +10,7 @@ import {
   refreshKey,
   repairKey,
   reshareKey,
+  SIZE_LIMIT,
   useKey,
 } from './commands.ts';
 import { maybeAbsent, maybeDisrupt } from './disruptions.ts';
@@ -95,13 +96,13 @@ export const repair = onHolder(async (world, rng, by) => {
 export const rules = onHolder(async (world, rng, by) => {
   const { guard } = world.plan;
   const restricts = rng.chance(0.85);
-  const policy = restricts && !guard ? 'approve' : 'auto';
+  // A decryption key has no size limit, so only a guard can restrict it.
+  const isLimited = restricts && !guard && world.suite.use === 'frost';
   const holders = world.holdersOn(by);
   const request = {
     key: world.keyId,
-    policy,
     ...(guard && { guard: restricts ? guard : null }),
-    limits: { perMinute: 101 + rng.below(800) },
+    limits: { perMinute: 101 + rng.below(800), ...(isLimited && { messageBytes: SIZE_LIMIT }) },
   } as const;
   const approvers = world.list.filter(() => rng.chance(0.9));
   world.authority.requestRules(request);
@@ -111,25 +112,31 @@ export const rules = onHolder(async (world, rng, by) => {
     isDone = !!(await command(
       world,
       by,
-      guard ? `key rules --${restricts ? '' : 'no-'}guard` : `key rules --policy ${policy}`,
-      (party, signal) => party.changeRules(request, signal),
+      guard
+        ? `key rules --${restricts ? '' : 'no-'}guard`
+        : `key rules --max-message ${isLimited ? SIZE_LIMIT : 'none'}`,
+      (party, signal) =>
+        party.changeRules(
+          { ...request, limits: { messageBytes: null, ...request.limits } },
+          signal,
+        ),
       approvers,
     ));
   });
   await world.settle();
-  if (!restricts) return;
+  if (!restricts || !(guard || isLimited)) return;
   // The command fails unless every holder confirms a guard, but the guard can still be in effect.
   const isInEffect = guard
     ? world.entryOf(by)?.key.limits?.perMinute === request.limits.perMinute
     : isDone;
-  if (isInEffect) world.authority.bindIfComplete(by, 'approve', isDisrupted);
+  if (isInEffect) world.authority.bindIfComplete(by, 'restricted', isDisrupted);
   if (guard && isDone) world.authority.bindHolders(holders);
 });
 
 /** Changes the rate limit, and changes it back. */
-export const tryRules = onHolder(async (world, rng, by, { policy, limits = {}, guard }) => {
-  for (const next of [{ perMinute: 101 + rng.below(800) }, limits]) {
-    const request = { key: world.keyId, policy, limits: next };
+export const tryRules = onHolder(async (world, rng, by, { limits = {}, guard }) => {
+  for (const next of [{ ...limits, perMinute: 101 + rng.below(800) }, limits]) {
+    const request = { key: world.keyId, limits: next };
     world.authority.requestRules({ ...request, guard });
     const text = `key rules with rate ${next.perMinute}`;
     await command(

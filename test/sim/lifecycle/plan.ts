@@ -42,7 +42,7 @@ export interface Plan extends Conditions {
   readonly steps: readonly { readonly kind: StepKind; readonly seed: number }[];
   /** Whether the adversary adds superfluous links to the genuine certificates that it sends. */
   readonly isPadding: boolean;
-  /** If set, operators restrict the key with this guard instead of the policy `approve`. */
+  /** If set, operators restrict the key with this guard instead of a size limit. */
   readonly guard?: Guard;
   readonly isCreatedGuarded?: boolean;
 }

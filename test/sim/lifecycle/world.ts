@@ -298,7 +298,7 @@ export class World extends Cluster {
     return [
       this.isMember(host) ? '' : 'removed',
       view ? `${view.status} ${this.census.nameOf(view.sessionId)} c${view.configNumber}` : absence,
-      view?.policy === 'approve' ? 'approve' : '',
+      view?.limits.messageBytes ? 'limited' : '',
       view?.guard ? 'guarded' : '',
       view?.conflicts ? 'conflict' : '',
       this.isFaulty(host) ? '(faulty)' : this.census.describe(host),

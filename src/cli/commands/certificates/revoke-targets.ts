@@ -23,7 +23,7 @@ import {
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames } from '../../terminal/host-names.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
-import { signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
+import { signTimeouts } from '../signing/request-signature.ts';
 
 const TIMEOUT_MS = 60_000;
 
@@ -52,13 +52,7 @@ export function revokeTargets(
   targets: readonly Target[],
   options: RevokeOptions = {},
 ): Promise<Revoked> {
-  const waitsForPeople = ca.view.policy === 'approve' && context.showsProgress;
-  const timeoutMs =
-    signTimeouts(context).server ?? (waitsForPeople ? TERMINAL_APPROVAL_MS : TIMEOUT_MS);
-  if (waitsForPeople && targets.length > 0)
-    context.inform(
-      `operators of CA ${ca.key.name} must approve; \`bzzz session ls\` shows the request`,
-    );
+  const timeoutMs = signTimeouts(context).server ?? TIMEOUT_MS;
   const names = async () => fetchNames(context, await context.client({ waitForStart: false }));
   return revokeConfirmed(ca, targets, options, { copy: copyOf(context, ca), timeoutMs, names });
 }

@@ -19,24 +19,10 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { prepareOutput } from '../../terminal/stream-files.ts';
 import { fields } from '../../terminal/text.ts';
-import { whileSlow, whileWaiting } from '../../terminal/while-waiting.ts';
+import { whileSlow } from '../../terminal/while-waiting.ts';
 import { GRACE_MS, signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
 import { retryAcrossRestarts, whileDeciding } from '../signing/session-progress.ts';
 import { findDecryptionKey } from './hosts.ts';
-
-/** Instructions for approvers are printed even without a terminal, as in `sign`. */
-function withNotice<T>(context: Context, key: KeyView, request: Promise<T>): Promise<T> {
-  if (key.guard?.approvals) return request;
-  if (key.policy !== 'approve') {
-    return whileSlow(context, request, () => `waiting for the holders of key ${key.name}...`);
-  }
-  return whileWaiting(context, 'the decryption', request, async () => {
-    context.io.err.write(
-      `waiting for approval from the holders of key ${key.name}; approvers run: bzzz session ls\n`,
-    );
-    return true;
-  });
-}
 
 function isDecrypting(points: readonly Uint8Array[], subject: Subject): boolean {
   if (subject.action === 'sign' || subject.action === 'revoke') return false;
@@ -57,13 +43,13 @@ async function askHolders<T extends { readonly decisions?: readonly DecisionView
 ): Promise<T> {
   const times = signTimeouts(context);
   const approvalMs = context.showsProgress ? TERMINAL_APPROVAL_MS : APPROVAL_MS;
-  const waitMs =
-    times.server ?? (key.policy === 'approve' || key.guard?.approvals ? approvalMs : undefined);
+  const waitMs = times.server ?? (key.guard?.approvals ? approvalMs : undefined);
   const request = retryAcrossRestarts(context, waitMs, (leftMs) =>
     send(leftMs, leftMs === undefined ? times.client : leftMs + GRACE_MS),
   );
   const isOwn = (subject: Subject): boolean => isDecrypting(points, subject);
-  return whileDeciding(context, client, withNotice(context, key, request), isOwn);
+  if (key.guard?.approvals) return whileDeciding(context, client, request, isOwn);
+  return whileSlow(context, request, () => `waiting for the holders of key ${key.name}...`);
 }
 
 /** @param nameOrId as the user typed it. `key` is only a host's claim. */

@@ -1,7 +1,7 @@
 /**
  * Signs commits and tags for `bzzz-git`, which git runs instead of ssh-keygen. Signing through an
  * ssh-agent would send only the hash of a commit. `bzzz-git` sends the full text too, so that the
- * operators who approve the signature can read it.
+ * users who approve the signature can read it.
  * @module
  */
 
@@ -26,7 +26,7 @@ import { writeOutput } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { whileApproving } from './session-progress.ts';
 
-/** The time that operators have to approve. The daemon's ssh-agent uses the same timeout. */
+/** The time that users have to approve. The daemon's ssh-agent uses the same timeout. */
 const SIGN_MS = 600_000;
 /**
  * The client's timeout is this much longer than the daemon's, so that the daemon's more informative

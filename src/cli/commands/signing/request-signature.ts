@@ -48,7 +48,7 @@ export function signTimeouts(context: Context): ReturnType<Context['sessionTimeo
   const times = context.sessionTimeouts();
   if (times.server === undefined || times.server <= LIMITS.signRequestMs) return times;
   throw new BzzzError('BAD_USAGE', `--timeout ${context.options.timeout} is too long`, {
-    hint: 'use 24h or less, and repeat the request if it times out; existing approvals are kept',
+    hint: 'use 24h or less, and repeat the request if it times out',
   });
 }
 
@@ -58,14 +58,13 @@ async function defaultWaitMs(
   client: ControlClient,
   name: string,
 ): Promise<number | undefined> {
-  if (!context.showsProgress && (await context.login()) === undefined) return undefined;
+  if ((await context.login()) === undefined) return undefined;
   const terminalMs = context.showsProgress ? TERMINAL_APPROVAL_MS : undefined;
   try {
-    const { policy, guard } = await client.viewOfKey(name);
-    if (guard?.approvals) return terminalMs ?? LIMITS.sessionTtlMs;
-    return policy === 'approve' ? terminalMs : undefined;
+    const { guard } = await client.viewOfKey(name);
+    return guard?.approvals ? (terminalMs ?? LIMITS.sessionTtlMs) : undefined;
   } catch (thrown) {
-    // A token without the scope `read` cannot find out whether the key requires approval.
+    // A user who may not see the key cannot find out whether the key requires approval.
     if (toBzzzError(thrown).code === 'UNAUTHORISED') return terminalMs;
     throw thrown;
   }
@@ -74,7 +73,7 @@ async function defaultWaitMs(
 /**
  * Requests a signature of `octets`.
  * @param preimage if `octets` contains a hash, the data that was hashed. The signing hosts and
- * their operators inspect it before they sign.
+ * the approvers inspect it before they sign.
  */
 export async function requestSignature(
   context: Context,

@@ -1,6 +1,6 @@
 /**
  * Progress reporting for commands that wait for a session (one run of a threshold protocol). It
- * polls the daemon and prints which operators still have to approve, or which hosts have not
+ * polls the daemon and prints who still has to approve, or which hosts have not
  * finished.
  * @module
  */
@@ -16,13 +16,7 @@ import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
-import {
-  approversText,
-  decisionText,
-  isWaiting,
-  refusalTexts,
-  shortId,
-} from '../texts/approval-text.ts';
+import { approversText, decisionText, isWaiting, shortId } from '../texts/approval-text.ts';
 
 const isOpen = ({ endedAt, state }: SessionResponse): boolean =>
   endedAt === undefined && state !== 'completed';
@@ -33,8 +27,7 @@ const RETRY_MS = 2_000;
 const LOOKUP_MS = 5_000;
 
 /**
- * Makes a request that may wait for hours, and repeats it if the daemon restarts. Approvals that
- * were already given still count.
+ * Makes a request that may wait for hours, and repeats it if the daemon restarts.
  * @param timeoutMs the user's timeout. Without one, the request is made only once.
  * @param send receives the remaining time.
  */
@@ -85,7 +78,7 @@ class ApprovalPrinter {
 
   deadline({ deadline }: SessionResponse): void {
     const atMs = Date.parse(deadline ?? '');
-    // Each session of a request computes the deadline again, with slightly different results.
+    // A request that is repeated after a restart has a slightly different deadline.
     if (!(Math.abs(atMs - this.#deadlineMs) > DEADLINE_JITTER_MS)) return;
     this.#deadlineMs = atMs;
     const left = durationText(Math.max(0, atMs - Date.now()));
@@ -130,8 +123,8 @@ export async function whileDeciding<T extends Pick<SignResponse, 'decisions'>>(
   client: ControlClient,
   request: Promise<T>,
   isOwn: (subject: Subject, keyName: string) => boolean,
-  printer = new ApprovalPrinter(context),
 ): Promise<T> {
+  const printer = new ApprovalPrinter(context);
   let lastText = '';
   const check = async (over: AbortSignal): Promise<boolean> => {
     const login = await context.login();
@@ -176,11 +169,10 @@ export function whileApproving<T extends Pick<SignResponse, 'decisions'>>(
       .update(message)
       .digest('hex'));
   const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash();
-  const printer = new ApprovalPrinter(context);
-  const running = whileRunning(context, client, 'the signature', request, isOwn, printer);
+  const running = whileRunning(context, client, 'the signature', request, isOwn);
   const isOwnSubject = (subject: Subject, keyName: string): boolean =>
     isSigning(key, messageHash())(subject, keyName);
-  return whileDeciding(context, client, running, isOwnSubject, printer);
+  return whileDeciding(context, client, running, isOwnSubject);
 }
 
 /**
@@ -194,8 +186,8 @@ export function whileRunning<T>(
   what: string,
   request: Promise<T>,
   isOwn: (session: SessionResponse) => boolean,
-  printer = new ApprovalPrinter(context),
 ): Promise<T> {
+  const printer = new ApprovalPrinter(context);
   const since = performance.now();
   let lastText = '';
   let self: string | undefined;
@@ -217,9 +209,7 @@ export function whileRunning<T>(
     const host: NameLookup = (peer) =>
       `${nameOf(peer)}${connected.has(peer) ? '' : ' (not connected)'}`;
     const id = shortId(context, session.sessionId);
-    const text = needsApproval
-      ? [...refusalTexts(session, nameOf), waitingLine(session, host, id)].join('; ')
-      : workingLine(session, host, self);
+    const text = needsApproval ? waitingLine(session, host, id) : workingLine(session, host, self);
     if (over.aborted) return false;
     printer.decisions(session.decisions ?? [], nameOf);
     if (text !== lastText && text !== '') {

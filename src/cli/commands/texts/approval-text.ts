@@ -33,7 +33,7 @@ export const approversText = (
   return needs === 1 ? list(names, 'or') : `any ${needs} of ${list(names, 'and')}`;
 };
 
-/** Whether the session still needs an operator's approval, on this host or another. */
+/** Whether the session still needs approvals. */
 export const isWaiting = ({ waitingFor = [], needs }: SessionResponse): boolean =>
   waitingFor.length > 0 && needs !== 0;
 
@@ -44,16 +44,9 @@ export const approverText = ({ by, peerId, reason }: DecisionView, nameOf: NameL
 export const decisionText = (decision: DecisionView, nameOf: NameLookup): string =>
   `${visible(decision.state)} by ${approverText(decision, nameOf)}`;
 
-/**
- * Describes each refusal of a signature, such as `cellar denied the request: not on a Friday`.
- * Denials that are among the session's decisions are left out.
- */
-export const refusalTexts = (
-  { refusals = [], decisions = [] }: SessionResponse,
-  nameOf: NameLookup,
-): string[] =>
-  refusals.flatMap(({ peerId, rule, reason }) => {
-    if (decisions.some((one) => one.peerId === peerId && one.state === 'denied')) return [];
-    const what = rule === 'approval' ? 'denied the request' : 'refused';
-    return `${nameOf(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
-  });
+/** Describes each refusal of a signature, such as `cellar refused: REASON`. */
+export const refusalTexts = ({ refusals = [] }: SessionResponse, nameOf: NameLookup): string[] =>
+  refusals.map(
+    ({ peerId, reason }) =>
+      `${nameOf(peerId)} refused${reason === undefined ? '' : `: ${visible(reason)}`}`,
+  );

@@ -1,51 +1,15 @@
 /**
- * Fetches and formats the details (the decoded fields of the message) of a signing request that
- * waits for an operator's approval.
+ * Formats the details of a pending approval: the decoded fields of a message, or of a key change.
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import { toBzzzError } from '../../../base/errors.ts';
-import { escapeText } from '../../../base/escape.ts';
-import type { ReviewResponse } from '../../../mpc/api/responses.ts';
-import { type Detail, row } from '../../../mpc/review/detail.ts';
-import type { ControlClient } from '../../terminal/client.ts';
+import type { Detail } from '../../../mpc/review/detail.ts';
 import { visible, widthOf } from '../../terminal/text.ts';
 
 /** Wrapping breaks words that are longer than this. A SHA-256 hash stays intact. */
 const LONGEST_WORD = 80;
 /** Lists show a request's details only if they are shorter than this, in characters. */
 const LISTED_CHARACTERS = 8_192;
-
-/**
- * Fetches the decoded message of a signing request. A request may be retried in several sessions
- * (protocol runs), and the response is for the current one.
- */
-export const fetchReview = (client: ControlClient, id: string): Promise<ReviewResponse> =>
-  client.invoke('GET /v1/sessions/:id/review', { params: { id } });
-
-/**
- * Returns the details of a signing request, or a warning if they are unavailable. That happens if
- * the token lacks the `approve` scope, or the session has just ended.
- */
-export async function fetchDetails(client: ControlClient, id: string): Promise<readonly Detail[]> {
-  try {
-    return (await fetchReview(client, id)).details;
-  } catch (thrown) {
-    const { code, message } = toBzzzError(thrown);
-    if (code !== 'UNAUTHORISED' && code !== 'NOT_FOUND' && code !== 'CONFLICT') throw thrown;
-    return [row('warning', `the decoded message is not available: ${escapeText(message)}`)];
-  }
-}
-
-/** Returns the details of several signing requests, by session ID. */
-export async function fetchAllDetails(
-  client: ControlClient,
-  ids: readonly string[],
-): Promise<ReadonlyMap<string, readonly Detail[]>> {
-  const all = new Map<string, readonly Detail[]>();
-  for (const id of ids) all.set(id, await fetchDetails(client, id));
-  return all;
-}
 
 /**
  * Wraps a value. If the terminal wrapped it instead, the continuation would start at the left

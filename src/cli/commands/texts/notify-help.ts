@@ -13,8 +13,8 @@ By default, notify.format depends on the URL's domain:
 A json or teams body has the fields event, text, id, time, cluster, sender and count.
 Simultaneous events share a notification. The field count is their number, and one of these
 fields lists the first 20:
-  requests  sessionId, kind, key, requester, requestedBy, approvers, needs, deadline, any
-            warning, and hosts for a replacement. For roster.pending: change, host, approvedBy
+  requests  sessionId, kind, key, requester, requestedBy, approvers, needs, deadline,
+            and hosts for a replacement. For roster.pending: change, host, approvedBy
             and waitingFor.
   hosts     peerId and name
   users     name and expiresAt

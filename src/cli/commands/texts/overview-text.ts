@@ -9,8 +9,6 @@ import { callerText, requesterText } from '../../../base/caller-text.ts';
 import { counted, joinNames } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { learnerPercent } from '../../../base/learner-text.ts';
-import { unidentifiedWarning } from '../../../base/named-token.ts';
-import type { SessionResponse } from '../../../mpc/api/responses.ts';
 import {
   availabilityText,
   holderProblem,
@@ -19,6 +17,7 @@ import {
 } from '../../../mpc/keys/key-labels.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewResponse } from '../../../schemas/overview-schemas.ts';
+import type { ShownSession } from '../../approver/session-view.ts';
 import { type NameLookup, nameLookup, userVia } from '../../terminal/host-names.ts';
 import type { Size } from '../../terminal/screen.ts';
 import { appendColumn, clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
@@ -31,18 +30,21 @@ export type Decoded = ReadonlyMap<string, readonly Detail[]>;
 export type TopView = OverviewResponse & {
   /** For a logged-in user: the requests that wait for that user, and the hosts that failed to respond. */
   readonly userApprovals?: {
-    readonly sessions: readonly SessionResponse[];
+    readonly sessions: readonly ShownSession[];
     readonly skipped: readonly string[];
   };
 };
 
 type Question = OverviewResponse['questions'][number];
 
-interface Request
-  extends Pick<Question, 'key' | 'purpose' | 'asker' | 'requestedBy' | 'meta' | 'details'> {
+interface Request extends Pick<Question, 'key' | 'asker'> {
   readonly id: string;
-  /** Null for a key change. */
-  readonly message: { readonly text?: string | undefined } | null;
+  readonly details: readonly Detail[] | undefined;
+  /** Only a key change has a purpose, and only a user's request has the other fields. */
+  readonly purpose?: string;
+  readonly what?: { readonly text: string };
+  readonly requestedBy?: string | undefined;
+  readonly meta?: string | undefined;
 }
 
 interface Approval {
@@ -211,16 +213,14 @@ function sectionsOf(overview: TopView, decoded: Decoded, width: number, columns:
       const advice = command === null || text.includes(command) ? '' : `: ${command}`;
       return `! ${visible(text + advice)}`;
     }),
-    approvals: requests.map(({ id, key, purpose, asker, requestedBy, message, meta, details }) => {
-      const warning = message === null ? undefined : unidentifiedWarning(requestedBy, key);
-      const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
+    approvals: requests.map(({ id, key, purpose, asker, requestedBy, what, meta, details }) => {
+      const reason = purpose === undefined ? '' : `, for "${visible(purpose)}"`;
       const requester = requesterText(requestedBy && visible(requestedBy), nameOf(asker));
       return {
         id,
         summary: `? ${visible(key)}${reason}, requested by ${requester}`,
         details: [
-          ...(message?.text === undefined ? [] : [`  ${visible(message.text)}`]),
-          ...(warning === undefined ? [] : [`  warning: ${warning}`]),
+          ...(what === undefined ? [] : [`  ${visible(what.text)}`]),
           ...linesOf(metaLine(meta)),
           ...linesOf(listedDetailsText(details ?? [], columns, id)),
         ],
@@ -248,7 +248,6 @@ function approvable({ questions, userApprovals }: TopView, decoded: Decoded): re
     return questions.map((one) => ({
       ...one,
       id: one.sessionId.slice(0, SHORT_ID),
-      details: one.details ?? decoded.get(one.sessionId),
     }));
   }
   return userApprovals.sessions.flatMap(({ sessionId: id, approval }) =>
@@ -258,7 +257,6 @@ function approvable({ questions, userApprovals }: TopView, decoded: Decoded): re
           ...approval,
           id,
           asker: approval.requester,
-          message: approval.what ?? {},
           details: decoded.get(id),
         },
   );

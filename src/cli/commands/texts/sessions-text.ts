@@ -7,10 +7,9 @@ import { callerText, requesterText } from '../../../base/caller-text.ts';
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { escapeText } from '../../../base/escape.ts';
-import { unidentifiedWarning } from '../../../base/named-token.ts';
-import type { ApprovalView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
+import type { ApprovalView, ShownSession } from '../../approver/session-view.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type NameLookup, replaceIds } from '../../terminal/host-names.ts';
 import { fields, table, visible } from '../../terminal/text.ts';
@@ -24,7 +23,7 @@ type Row = readonly [string, string];
 const KINDS: Readonly<Record<string, string>> = { keygen: 'key generation', decrypt: 'decryption' };
 
 /** Describes the kind of session. For a signature, adds a prefix of the message hash. */
-function kindText({ kind, refresh, change, messageHash }: SessionResponse): string {
+function kindText({ kind, refresh, change, messageHash }: ShownSession): string {
   if (refresh === true) return 'refresh';
   if (change !== undefined) return change.after === null ? 'retirement' : 'key change';
   const label = KINDS[kind] ?? kind;
@@ -35,42 +34,34 @@ function kindText({ kind, refresh, change, messageHash }: SessionResponse): stri
  * Describes a change that enough operators have approved. Retiring a key takes effect at once, but
  * a change of the hosts that hold its shares is complete only after resharing.
  */
-const agreedText = ({ state, after }: NonNullable<SessionResponse['change']>): string =>
+const agreedText = ({ state, after }: NonNullable<ShownSession['change']>): string =>
   after === null ? 'retired' : state === 'done' ? 'completed' : 'approved';
 
-/** Whether the session ended on this host because an operator denied the request. */
-const isDenied = ({ state, approval, change, refusals = [] }: SessionResponse): boolean =>
-  state !== 'completed' &&
-  (approval?.state === 'denied' ||
-    (state === 'failed' &&
-      (change?.answer === 'denied' ||
-        (refusals.length > 0 && refusals.every(({ rule }) => rule === 'approval')))));
-
-function stateText(session: SessionResponse): string {
+function stateText(session: ShownSession): string {
   const { state, error, reported, change } = session;
-  if (isDenied(session)) return 'denied';
+  if (state === 'failed' && change?.answer === 'denied') return 'denied';
   if (isWaiting(session)) return 'waiting';
   if (change?.state === 'agreed' || change?.state === 'done') return agreedText(change);
   if (reported === true) return `${state} (reported by other hosts)`;
   return state === 'failed' && error !== undefined ? `${state}: ${error.code}` : state;
 }
 
-/** Whether the session waits for this host's operator. */
-export const waitsForYou = ({ approval, change }: SessionResponse): boolean =>
+/** Whether the session waits for the user, or for this host's operator. */
+export const waitsForYou = ({ approval, change }: ShownSession): boolean =>
   approval?.state === 'waiting' || (change?.state === 'open' && change.answer === 'waiting');
 
 /** A session, with the time at which its request was first made. */
 interface Listed {
-  readonly session: SessionResponse;
+  readonly session: ShownSession;
   readonly sinceMs: number;
 }
 
 /**
- * Groups sessions by request. A request that waits for hours is retried in many sessions, and only
+ * Groups sessions by request. A signing request can be retried in many sessions, and only
  * its latest session is listed.
  * @param sessions newest first.
  */
-export function requestsOf(sessions: readonly SessionResponse[]): readonly Listed[] {
+export function requestsOf(sessions: readonly ShownSession[]): readonly Listed[] {
   const requests = new Map<string, Listed>();
   for (const session of sessions) {
     const { sessionId, initiator, askId } = session;
@@ -88,7 +79,7 @@ export function requestsOf(sessions: readonly SessionResponse[]): readonly Liste
  */
 export const sessionsText = (
   context: Context,
-  sessions: readonly SessionResponse[],
+  sessions: readonly ShownSession[],
   nameOf: NameLookup,
   nowMs: number,
   details: ReadonlyMap<string, readonly Detail[]> = new Map(),
@@ -121,16 +112,13 @@ export const sessionsText = (
 
 /** Shows who requests a signature or a decryption, and a summary of the request. */
 export function signingText(approval: ApprovalView, nameOf: NameLookup): string {
-  const { key, purpose, requester, messageSize, messageHash, what, meta, requestedBy } = approval;
-  const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
-  const warning = unidentifiedWarning(requestedBy, key);
+  const { key, requester, messageSize, messageHash, what, meta, requestedBy } = approval;
   return (
-    `  key ${visible(key)}${why}, requested by ${requesterText(requestedBy && visible(requestedBy), nameOf(requester))}\n` +
-    (warning === undefined ? '' : `  warning: ${warning}\n`) +
-    (what === undefined ? '' : `  ${visible(what.text)}\n`) +
+    `  key ${visible(key)}, requested by ${requesterText(requestedBy && visible(requestedBy), nameOf(requester))}\n` +
+    `  ${visible(what.text)}\n` +
     // The description of a raw message already includes its size and hash, and a decryption has
     // no message.
-    (what?.form === 'raw' || what?.form === 'decrypt'
+    (what.form === 'raw' || what.form === 'decrypt'
       ? ''
       : `  message of ${counted(messageSize, 'byte')}, SHA-256 ${messageHash}\n`) +
     metaLine(meta)
@@ -148,8 +136,6 @@ export const metaLine = (meta: string | undefined): string =>
 
 /** Labels for session events. Other events are printed by their kind. */
 const NOTES: Readonly<Record<string, string>> = {
-  'note.waiting': 'waiting for approval',
-  'note.approved': 'approved by the operator',
   'note.published': 'found the published signature',
   'note.retrying': 'retrying',
   'note.refused': 'received a refusal',
@@ -163,7 +149,7 @@ const NOTES: Readonly<Record<string, string>> = {
  */
 export const sessionText = (
   context: Context,
-  s: SessionResponse,
+  s: ShownSession,
   nameOf: NameLookup,
   details: readonly Detail[] = [],
 ): string =>
@@ -174,21 +160,15 @@ export const sessionText = (
     ...row('key', s.key),
     ...row('key id', s.keyId),
     ...row('purpose', s.purpose === '' ? undefined : s.purpose),
-    ...row('content', s.approval?.what && visible(s.approval.what.text)),
+    ...row('content', s.approval && visible(s.approval.what.text)),
     ...row('message', messageText(s)),
     ['requester', `${nameOf(s.initiator)} ${s.initiator}`],
     ...row('requested by', s.requestedBy && visible(callerText(s.requestedBy, 'reported'))),
-    ...row(
-      'warning',
-      s.approval?.state === 'waiting'
-        ? unidentifiedWarning(s.approval.requestedBy, s.approval.key)
-        : undefined,
-    ),
     ...row('meta', s.meta && `requester's note, unverified: ${metaText(s.meta)}`),
     ...row('waiting for', isWaiting(s) ? waitedFor(s, nameOf) : undefined),
     ...(s.decisions ?? []).map((one) => [`${one.state} by`, approverText(one, nameOf)] as const),
     ...refusalTexts(s, nameOf).map((text) => ['refused', text] as const),
-    ...row('approval', approvalText(s)),
+    ...row('approval', s.approval?.state),
     ...row('reason', s.change?.reason),
     ['attempt', String(s.attempt)],
     ['created', s.createdAt],
@@ -214,9 +194,8 @@ export const sessionText = (
     Number.POSITIVE_INFINITY,
   );
 
-const partiesText = ({ kind, parties }: SessionResponse, nameOf: NameLookup): string =>
-  // The holders of a decryption do not learn each other's states.
-  kind === 'decrypt' || parties.length === 0
+const partiesText = ({ parties }: ShownSession, nameOf: NameLookup): string =>
+  parties.length === 0
     ? ''
     : table(
         ['INDEX', 'HOST', 'ROLE', 'STATE'],
@@ -225,7 +204,7 @@ const partiesText = ({ kind, parties }: SessionResponse, nameOf: NameLookup): st
 
 /** Formats the reason in an event, such as `round1 did not end in time; no response from: cellar`. */
 function reasonText(
-  { message, silent }: SessionResponse['events'][number],
+  { message, silent }: ShownSession['events'][number],
   nameOf: NameLookup,
 ): string {
   const names = silent === undefined ? [] : [`no response from: ${silent.map(nameOf).join(' ')}`];
@@ -234,12 +213,12 @@ function reasonText(
   );
 }
 
-const errorText = (session: SessionResponse, nameOf: NameLookup): string | undefined =>
-  session.error === undefined || session.approval?.state === 'denied'
+const errorText = (session: ShownSession, nameOf: NameLookup): string | undefined =>
+  session.error === undefined
     ? undefined
     : `${replaceIds(session.error.message, nameOf)} (${session.error.code})`;
 
-const waitedFor = ({ waitingFor, needs, change }: SessionResponse, nameOf: NameLookup): string =>
+const waitedFor = ({ waitingFor, needs, change }: ShownSession, nameOf: NameLookup): string =>
   approversText({ waitingFor, needs: needs ?? change?.needs }, nameOf);
 
 const paragraph = (text: string): string => (text === '' ? '' : `\n${text}`);
@@ -247,11 +226,8 @@ const paragraph = (text: string): string => (text === '' ? '' : `\n${text}`);
 const row = (name: string, text: string | undefined): readonly Row[] =>
   text === undefined ? [] : [[name, text]];
 
-const sizeText = ({ approval }: SessionResponse): string =>
+const sizeText = ({ approval }: ShownSession): string =>
   approval?.messageSize ? `, ${counted(approval.messageSize, 'byte')}` : '';
 
-const messageText = (session: SessionResponse): string | undefined =>
+const messageText = (session: ShownSession): string | undefined =>
   session.messageHash && `SHA-256 ${session.messageHash}${sizeText(session)}`;
-
-const approvalText = ({ approval }: SessionResponse): string | undefined =>
-  approval && `${approval.state}${approval.reason ? `: ${approval.reason}` : ''}`;

@@ -1,7 +1,7 @@
 /**
  * A holder's side of the exchange. The holder does not trust the requester. It checks, in this
- * order, the input, the requester, the key's status, the epoch, the user, the policy program, the
- * operator's approval and the rate limit. Only then does it open its share.
+ * order, the input, the requester, the key's status, the epoch, the user, the policy program and the
+ * rate limit. Only then does it open its share.
  *
  * Partial results go into the response and nowhere else. A repeated request is checked, charged,
  * computed and audited again.
@@ -17,27 +17,22 @@ import {
 } from '../../../threshold/decrypt/partials.ts';
 import type { KeyShare } from '../../../threshold/types.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
-import { needsList, reportedUser } from '../../policy/guard.ts';
-import { wantsApproval } from '../../policy/host-approval.ts';
+import { type Attribution, needsList, reportedUser } from '../../policy/guard.ts';
 import { type PolicyInput, runProgram } from '../../policy/policy-program.ts';
 import { checkRate } from '../../policy/rate.ts';
 import { ensureKey, openOwnShare, ownParticipant } from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
 import { checkServing, verifyEvidence } from '../../runtime/users.ts';
 import type { KeyInfo } from '../../types.ts';
-import type { DecryptionApprovals } from './approvals.ts';
 import {
   checkDecryptingUser,
   checkInput,
   checkMayDecrypt,
   createRequest,
   type DecryptionRequest,
-  sourceOf,
   summaryOf,
 } from './request.ts';
-import type { DecryptMessage, RequestMessage, ResponseMessage } from './wire.ts';
-
-const WAITING = { type: 'waiting' } as const;
+import type { DecryptMessage, ResponseMessage } from './wire.ts';
 
 /** Computes the response to a request that has passed all checks. */
 type Compute<Result> = (request: DecryptionRequest, share: KeyShare) => Result;
@@ -46,11 +41,9 @@ export class Holder {
   /** The requests that this host has answered with partial results, or refused by policy. */
   readonly counters = new EventCounters(['answered', 'refused'] as const);
   readonly #services: Services;
-  readonly #approvals: DecryptionApprovals;
 
-  constructor(services: Services, approvals: DecryptionApprovals) {
+  constructor(services: Services) {
     this.#services = services;
-    this.#approvals = approvals;
   }
 
   /**
@@ -58,14 +51,10 @@ export class Holder {
    * @throws BAD_MESSAGE, NOT_A_MEMBER, NOT_FOUND, STALE_EPOCH, REFUSED_BY_POLICY, BUSY,
    * SHARE_CORRUPT.
    */
-  async respond(from: PeerId, message: RequestMessage): Promise<ResponseMessage> {
-    if (message.type === 'finished') {
-      this.#approvals.finish(message.requestId, from);
-      return { type: 'noted' };
-    }
+  async respond(from: PeerId, message: DecryptMessage): Promise<ResponseMessage> {
     const { keyId, epoch, link, input } = message;
     const { key } = await ensureKey(from, { keyId, keyEpoch: epoch }, this.#services, link);
-    // The input comes first, so that an invalid label never reaches a log or an approver.
+    // The input comes first, so that an invalid label never reaches a log.
     checkInput(key, input);
     return this.#serve(from, key, message, (request, share) => ({
       type: 'partials' as const,
@@ -77,7 +66,7 @@ export class Holder {
    * Like {@link respond}, for this host's own requester, which has already validated the input.
    * All other checks apply.
    */
-  respondToSelf(message: DecryptMessage): Promise<OwnPartials | typeof WAITING> {
+  respondToSelf(message: DecryptMessage): Promise<OwnPartials> {
     const { self, deps } = this.#services;
     return this.#serve(self, deps.keyring.get(message.keyId).key, message, createOwnPartials);
   }
@@ -87,17 +76,14 @@ export class Holder {
     key: KeyInfo,
     { epoch, link, input, origin, operationId, evidence: encoded }: DecryptMessage,
     compute: Compute<Result>,
-  ): Promise<Result | typeof WAITING> {
+  ): Promise<Result> {
     const { clusterId, deps } = this.#services;
     checkEpoch(key, epoch, link);
     const request = createRequest(clusterId, key, input, {
       requester: from,
       requestedBy: origin.by,
-      users: origin.users,
       operationId,
-      deadlineMs: deps.clock.wallMs() + origin.remainingMs,
     });
-    this.#approvals.repeatDecision(request);
     try {
       // A starting host refuses with BUSY instead of waiting, and the requester asks again.
       if (needsList(key, origin.by)) checkServing(deps);
@@ -117,46 +103,35 @@ export class Holder {
     }
   }
 
-  async #answer<Result>(
-    request: DecryptionRequest,
-    compute: Compute<Result>,
-  ): Promise<Result | typeof WAITING> {
+  async #answer<Result>(request: DecryptionRequest, compute: Compute<Result>): Promise<Result> {
     const { deps, rates } = this.#services;
     const { key, requester, points } = request;
-    // The policy program runs before the operator is asked and after the approval, but not for
-    // each poll in between.
-    if (!this.#isAllowed(request) && this.#approvals.renew(request)) return WAITING;
+    this.#check(request);
     await runProgram(deps.policyProgram, () => policyInput(request));
-    if (!this.#isAllowed(request)) {
-      this.#approvals.open(request);
-      return WAITING;
-    }
+    this.#check(request);
     checkRate(deps.keyring.get(key.keyId).key, requester, rates, deps.clock.now(), points.length);
     const share = await openOwnShare(key, this.#services);
     using _owned = share.signingShare;
-    // Nothing is awaited between this check and the computation, so a denial or a change of the
-    // key either takes effect here or comes too late.
-    if (!this.#isAllowed(request)) return WAITING;
-    const user = checkDecryptingUser(deps.keyring.get(key.keyId).key, request, deps);
+    // Nothing is awaited between this check and the computation, so a change of the key either
+    // takes effect here or comes too late.
+    const user = this.#check(request);
     deps.emit('key.decrypted', { ...eventOf(request), ...user });
     this.counters.add('answered');
-    this.#approvals.markAnswered(request);
     return await compute(request, share);
   }
 
   /**
    * Checks a request against this host's current state.
-   * @returns false if the request still needs the operator's approval.
-   * @throws the errors of `checkMayDecrypt` and `checkEpoch`; REFUSED_BY_POLICY after a denial.
+   * @returns the user, if the caller is one.
+   * @throws the errors of `checkMayDecrypt`, `checkEpoch` and `checkDecryptingUser`.
    */
-  #isAllowed(request: DecryptionRequest): boolean {
+  #check(request: DecryptionRequest): Attribution | undefined {
     const { self, deps } = this.#services;
     const { key } = request;
-    const current = checkMayDecrypt(key.keyId, request, this.#services);
+    const current = checkMayDecrypt(key.keyId, request.requester, this.#services);
     checkEpoch(current, key.epoch, key.sid);
     ownParticipant(self, current.parties);
-    checkDecryptingUser(current, request, deps);
-    return !wantsApproval(current, sourceOf(request), self) || this.#approvals.isApproved(request);
+    return checkDecryptingUser(current, request, deps);
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClusterId, KeyId, PeerId, RequestId } from '../../../base/brands.ts';
-import { taggedHash, taggedHashHex, toHex, utf8Bytes } from '../../../base/bytes.ts';
+import { taggedHash, toHex, utf8Bytes } from '../../../base/bytes.ts';
 import { encode } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { RequestSummary } from '../../../formats/types.ts';
@@ -18,12 +18,11 @@ import {
   type KeyRequest,
   needsList,
   type Operation,
-  reportedUser,
   type VerifiedEvidence,
 } from '../../policy/guard.ts';
-import type { RequestSource } from '../../policy/host-approval.ts';
 import { checkAge } from '../../policy/max-age.ts';
-import { checkCaller, checkMember, checkRequester } from '../../policy/policy.ts';
+import { checkMember, checkRequester } from '../../policy/policy.ts';
+import { checkConverted } from '../../policy/removed-rules.ts';
 import { decryptionSummary } from '../../review/decryption.ts';
 import type { Services } from '../../runtime/services.ts';
 import { checkUser } from '../../runtime/users.ts';
@@ -37,12 +36,8 @@ export interface Client {
   readonly requester: PeerId;
   /** The caller on the requester's host, such as `token vault`. */
   readonly requestedBy: string;
-  /** The Unix users who may be behind a local caller. */
-  readonly users?: readonly string[] | undefined;
   /** Correlates the hosts' audit entries. */
   readonly operationId?: string | undefined;
-  /** When the caller stops waiting, by this host's wall clock. It is only displayed. */
-  readonly deadlineMs: number;
   /** Set if the key is guarded. */
   readonly evidence?: VerifiedEvidence | undefined;
 }
@@ -93,13 +88,13 @@ export function checkInput({ name, suite, groupKey }: KeyInfo, input: Input): vo
  */
 export function checkMayDecrypt(
   keyId: KeyId,
-  { requester, requestedBy }: Pick<Client, 'requester' | 'requestedBy'>,
+  requester: PeerId,
   { deps, options }: Pick<Services, 'deps' | 'options'>,
 ): KeyInfo {
   checkMember(requester, deps.roster());
   const entry = deps.keyring.get(keyId);
   checkRequester(entry.key, requester, 'decrypt with');
-  checkCaller(entry.key, requestedBy);
+  checkConverted(entry.key);
   checkInUse(entry, deps);
   checkAge(entry, deps.keyring, options.settings.current.keyMaxAge, deps.clock.wallMs());
   return entry.key;
@@ -131,14 +126,5 @@ export const checkDecryptingUser = (
 ): Attribution | undefined =>
   needsList(key, request.requestedBy) ? checkUser(keyRequestOf(key, request), deps) : undefined;
 
-export const sourceOf = ({ requester, requestedBy }: Client): RequestSource => ({
-  requester,
-  isUser: reportedUser(requestedBy) !== undefined,
-});
-
 export const summaryOf = ({ points, label }: DecryptionRequest): RequestSummary =>
   decryptionSummary(points.length, label);
-
-/** The id under which a request that needs approval is listed among the sessions. */
-export const sessionIdOf = ({ requestId, requester, key }: DecryptionRequest): string =>
-  taggedHashHex('bzzz/decrypt/1/approval', requestId, requester, key.sid);

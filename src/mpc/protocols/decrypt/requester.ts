@@ -8,25 +8,16 @@ import type { KeyId, PeerId, RequestId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { pause, Wakeup } from '../../../base/pause.ts';
 import type { OwnPartials } from '../../../threshold/decrypt/partials.ts';
-import type { DecisionView } from '../../api/responses.ts';
 import type { VerifiedEvidence } from '../../policy/guard.ts';
 import { RateQueue } from '../../policy/rate-queue.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
-import { callerOfRequest } from '../../sessions/origin.ts';
 import type { KeyInfo } from '../../types.ts';
-import type { DecryptionApprovals } from './approvals.ts';
 import type { Holder } from './holder.ts';
-import {
-  checkDecryptingUser,
-  checkMayDecrypt,
-  createRequest,
-  type Input,
-  sessionIdOf,
-} from './request.ts';
+import { checkDecryptingUser, checkMayDecrypt, createRequest, type Input } from './request.ts';
 import { Tally } from './tally.ts';
-import { decryptRpc, type RequestMessage, type ResponseMessage } from './wire.ts';
+import { type DecryptMessage, decryptRpc, type ResponseMessage } from './wire.ts';
 
 /** How often a request that is waiting rechecks connections, deadlines and its abort signal. */
 const TICK_MS = 100;
@@ -35,8 +26,6 @@ const TICK_MS = 100;
 export interface Job {
   /** The caller, such as `token vault`. */
   readonly requestedBy: string;
-  /** The Unix users who may be behind a local caller. */
-  readonly users?: readonly string[] | undefined;
   /** Correlates the hosts' audit entries. */
   readonly operationId?: string | undefined;
   /** On the monotonic clock. */
@@ -48,8 +37,6 @@ export interface Job {
 
 export interface SharedSecrets {
   readonly requestId: RequestId;
-  /** The approvals and denials that holders have reported. */
-  readonly decisions: readonly DecisionView[];
   /** One for each point of the input. The caller must wipe them. */
   readonly secrets: readonly Uint8Array[];
 }
@@ -58,13 +45,11 @@ export class Requester {
   readonly #services: Services;
   /** This host's own holder, which is called without the network. */
   readonly #holder: Holder;
-  readonly #approvals: DecryptionApprovals;
   readonly #rates: RateQueue;
 
-  constructor(services: Services, holder: Holder, approvals: DecryptionApprovals) {
+  constructor(services: Services, holder: Holder) {
     this.#services = services;
     this.#holder = holder;
-    this.#approvals = approvals;
     this.#rates = new RateQueue(services.self, services.deps.clock);
   }
 
@@ -82,11 +67,10 @@ export class Requester {
       requester: self,
       requestedBy,
       evidence,
-      deadlineMs: clock.wallMs() + deadline - clock.now(),
     };
     const count = 'points' in input ? input.points.length : 1;
     const allowedKey = (): KeyInfo => {
-      const current = checkMayDecrypt(keyId, client, this.#services);
+      const current = checkMayDecrypt(keyId, self, this.#services);
       checkDecryptingUser(current, { ...client, input }, deps);
       return current;
     };
@@ -101,32 +85,18 @@ export class Requester {
           tally?.wipe();
           tally = new Tally(createRequest(clusterId, key, input, client), clock.now());
         }
-        const { request } = tally;
-        const needsApproval = key.policy === 'approve';
-        if (needsApproval) this.#approvals.trackOwn(request, tally.isWaiting);
-        // Every holder's operator must see a request for approval.
         const isSlow = (peer: PeerId): boolean =>
-          !needsApproval &&
-          deps.reach.isSlow(peer) &&
-          !deps.reach.needsProbe(peer, decryptRpc.topic);
+          deps.reach.isSlow(peer) && !deps.reach.needsProbe(peer, decryptRpc.topic);
         for (const peer of tally.takeDue(clock.now(), connectedPeers(deps), isSlow)) {
           const asked = this.#ask(peer, tally, input, job).finally(() => wakeup.wake());
           this.#services.background('request a partial decryption', asked);
         }
         const secrets = tally.outcome(clock.now(), deadline);
-        if (secrets !== undefined) {
-          if (needsApproval) this.#reportFinished(tally);
-          const decisions = needsApproval ? this.#approvals.finishOwn(request) : [];
-          return { requestId: request.requestId, secrets, decisions };
-        }
+        if (secrets !== undefined) return { requestId: tally.request.requestId, secrets };
         if (tally.isLimited) this.#rates.backOff(key);
         await pause(clock, TICK_MS, wakeup.signal);
         wakeup.reset();
       }
-    } catch (thrown) {
-      const error = toBzzzError(thrown);
-      if (tally === undefined || error.code !== 'TIMEOUT') throw thrown;
-      throw error.withDetails({ sessionId: sessionIdOf(tally.request) });
     } finally {
       tally?.wipe();
     }
@@ -137,7 +107,7 @@ export class Requester {
     const { key, requestId } = tally.request;
     const { keyId, name, epoch, sid: link } = key;
     const remainingMs = Math.max(0, Math.floor(job.deadline - deps.clock.now()));
-    const origin = { ...callerOfRequest(job), remainingMs };
+    const origin = { by: job.requestedBy, remainingMs };
     const caller = { origin, ...(job.evidence && { evidence: job.evidence.encoded }) };
     const response = await this.#call(peer, {
       type: 'decrypt',
@@ -157,26 +127,17 @@ export class Requester {
     deps.emit('key.invalid-partial', fields);
   }
 
-  /** Errors are ignored: a holder that misses the report lets its approval request expire. */
-  #reportFinished({ request: { key, requestId } }: Tally): void {
-    for (const { peerId } of key.parties) {
-      if (!connectedPeers(this.#services.deps).has(peerId)) continue;
-      void this.#call(peerId, { type: 'finished', requestId });
-    }
-  }
-
   /** Never rejects. */
   async #call(
     peer: PeerId,
-    message: RequestMessage,
+    message: DecryptMessage,
   ): Promise<ResponseMessage | OwnPartials | BzzzError> {
     const { deps, self } = this.#services;
     try {
       if (peer !== self) return await decryptRpc.call(deps.direct, peer, message);
       // Let the requests to the other holders leave before this host starts to compute.
       await deps.nextTurn();
-      if (message.type === 'decrypt') return await this.#holder.respondToSelf(message);
-      return await this.#holder.respond(self, message);
+      return await this.#holder.respondToSelf(message);
     } catch (thrown) {
       return toBzzzError(thrown);
     }

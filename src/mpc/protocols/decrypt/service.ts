@@ -12,6 +12,7 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { EventCounters } from '../../../base/event-counters.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { HOST_APPROVAL_MESSAGES as OLD } from '../../../base/previous-release.ts';
 import {
   equalUpToSign,
   pointOf,
@@ -29,7 +30,6 @@ import {
   parseCiphertext,
 } from '../../../threshold/decrypt/tdh2.ts';
 import { checkInUse } from '../../keys/usability.ts';
-import type { Decisions } from '../../runtime/decisions.ts';
 import { timeoutOf } from '../../runtime/plan.ts';
 import type { Services } from '../../runtime/services.ts';
 import {
@@ -40,7 +40,6 @@ import {
 } from '../../runtime/users.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import type { KeyInfo } from '../../types.ts';
-import { DecryptionApprovals } from './approvals.ts';
 import { Holder } from './holder.ts';
 import type { Input } from './request.ts';
 import { checkMayDecrypt, keyRequestOf } from './request.ts';
@@ -54,10 +53,8 @@ export interface Caller extends GuardedCall {
    * @throws UNAUTHORISED if there are none.
    */
   readonly permit: (candidates: readonly KeyInfo[]) => readonly KeyInfo[];
-  /** Names the client to approvers, such as `token vault`. */
+  /** Names the client to the holders, such as `token vault`. */
   readonly requestedBy?: string;
-  /** The Unix users who may be behind a local client. */
-  readonly users?: readonly string[];
   /** Correlates the hosts' audit entries. */
   readonly operationId?: string | undefined;
   /** @default the setting `sessions.timeout` */
@@ -85,7 +82,6 @@ const notDecryptable = (): BzzzError =>
   new BzzzError('NOT_DECRYPTABLE', 'cannot decrypt the ciphertext');
 
 export class Decryption {
-  readonly approvals: DecryptionApprovals;
   readonly holder: Holder;
   /** The outcomes of the requests that this host has sent to holders for its clients. */
   readonly counters = new EventCounters(['decrypted', 'unmatched', 'refused', 'failed'] as const);
@@ -93,21 +89,21 @@ export class Decryption {
   readonly #requester: Requester;
   readonly #running = new Set<AbortController>();
 
-  constructor(services: Services, decisions: Decisions) {
+  constructor(services: Services) {
     this.#services = services;
-    this.approvals = new DecryptionApprovals(services, decisions);
-    this.holder = new Holder(services, this.approvals);
-    this.#requester = new Requester(services, this.holder, this.approvals);
+    this.holder = new Holder(services);
+    this.#requester = new Requester(services, this.holder);
   }
 
   start(): void {
     const { direct } = this.#services.deps;
-    decryptRpc.handle(direct, (from, message) => this.holder.respond(from, message));
+    decryptRpc.handle(direct, async (from, message) =>
+      message.type === OLD.finished ? { type: OLD.noted } : this.holder.respond(from, message),
+    );
   }
 
   close(): void {
     for (const request of this.#running) request.abort();
-    this.approvals.close();
   }
 
   /**
@@ -206,14 +202,13 @@ export class Decryption {
     attempts: readonly Attempt[],
     caller: Caller,
   ): Promise<Decrypted | undefined> {
-    const { requestedBy = DEFAULT_CALLER, users, operationId, signal } = caller;
+    const { requestedBy = DEFAULT_CALLER, operationId, signal } = caller;
     const timeoutMs = caller.timeoutMs ?? keys.map(approvalTimeoutMs).find(Boolean);
     const { deps, options } = this.#services;
     const deadline = deps.clock.now() + timeoutOf(timeoutMs, options, LIMITS.signRequestMs);
     const race = new AbortController();
     const job = {
       requestedBy,
-      users,
       operationId,
       deadline,
       signal: AbortSignal.any([signal, race.signal]),
@@ -253,7 +248,7 @@ export class Decryption {
     const admitted = { ...job, evidence: await admitUser(key, job.requestedBy, encoded, deps) };
     if (!key.guard?.approvals || first === undefined) return admitted;
     const client = { ...admitted, requester: self, input: first.input };
-    const request = keyRequestOf(checkMayDecrypt(key.keyId, client, this.#services), client);
+    const request = keyRequestOf(checkMayDecrypt(key.keyId, self, this.#services), client);
     const remainingMs = job.deadline - deps.clock.now();
     const evidence = await completeEvidence(request, { ...job, collectApprovals }, deps);
     return { ...job, evidence, deadline: deps.clock.now() + remainingMs };

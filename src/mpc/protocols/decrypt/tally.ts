@@ -6,7 +6,6 @@
  * | ------------- | ----------------------------------------------- | ----------------- |
  * | `unavailable` | has not responded, is offline, or is busy       | after `POLL_MS`   |
  * | `starting`    | is still fetching the access list               | after `POLL_MS`   |
- * | `waiting`     | is waiting for its operator's approval          | after `POLL_MS`   |
  * | `limited`     | refused because of the key's rate limit         | after `POLL_MS`   |
  * | `answered`    | sent valid partial results                      | no                |
  * | `refused`     | refused the request                             | no                |
@@ -18,6 +17,7 @@
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../../base/errors.ts';
+import { HOST_APPROVAL_MESSAGES } from '../../../base/previous-release.ts';
 import {
   combinePartials,
   type OwnPartials,
@@ -37,8 +37,7 @@ const MISSING_MS = 10_000;
 const REASON_LENGTH = 512;
 const TRANSIENT: readonly ErrorCode[] = ['PEER_UNREACHABLE', 'TIMEOUT', 'BUSY', 'DRAINING'];
 
-type Status =
-  'unavailable' | 'starting' | 'waiting' | 'limited' | 'answered' | 'refused' | 'faulty';
+type Status = 'unavailable' | 'starting' | 'limited' | 'answered' | 'refused' | 'faulty';
 
 interface HolderState {
   readonly peerId: PeerId;
@@ -119,8 +118,8 @@ export class Tally {
       set(holder, status, message.slice(0, REASON_LENGTH));
       if (status !== 'refused') holder.askAt = now + POLL_MS;
       else if (rule !== undefined) holder.rule = rule;
-    } else if (response.type === 'waiting') {
-      set(holder, 'waiting', 'waiting for approval');
+    } else if (response.type === HOST_APPROVAL_MESSAGES.waiting) {
+      set(holder, 'unavailable', 'has not applied the conversion of the key');
       holder.askAt = now + POLL_MS;
     } else if (
       (response.type === 'partials' &&
@@ -136,7 +135,7 @@ export class Tally {
   /**
    * @param deadline the end of the client's timeout.
    * @returns the shared secrets, which the caller must wipe, or undefined if the request goes on.
-   * @throws REFUSED_BY_POLICY, SESSION_FAILED, INSUFFICIENT_PARTIES, TIMEOUT.
+   * @throws REFUSED_BY_POLICY, SESSION_FAILED, INSUFFICIENT_PARTIES.
    */
   outcome(now: Millis, deadline: number): readonly Uint8Array[] | undefined {
     if (this.#isComplete) return combinePartials(this.request, this.#partials);
@@ -144,17 +143,11 @@ export class Tally {
     if (this.#holders.length - this.#with('refused', 'faulty').length < threshold) {
       throw this.#refusal() ?? this.#shortage();
     }
-    if (this.#with('answered', 'waiting', 'limited', 'starting').length >= threshold)
-      this.#availableAt = now;
-    if (this.#with('answered', 'waiting', 'limited').length >= threshold) {
-      if (now >= deadline) throw this.#needsLimited ? this.#limitError() : this.#timeout();
+    if (this.#with('answered', 'limited', 'starting').length >= threshold) this.#availableAt = now;
+    if (this.#with('answered', 'limited').length >= threshold) {
+      if (now >= deadline) throw this.#limitError();
     } else if (now >= Math.min(deadline, this.#availableAt + MISSING_MS)) throw this.#shortage();
     return undefined;
-  }
-
-  /** Whether a holder is waiting for its operator. */
-  get isWaiting(): boolean {
-    return this.#with('waiting').length > 0;
   }
 
   /** Whether the rate limit holds up the request, and no pending response can change that. */
@@ -166,7 +159,7 @@ export class Tally {
 
   get #needsLimited(): boolean {
     const { threshold } = this.request.key;
-    const willing = this.#with('answered', 'waiting').length;
+    const willing = this.#with('answered').length;
     return willing < threshold && willing + this.#with('limited').length >= threshold;
   }
 
@@ -189,7 +182,7 @@ export class Tally {
       .filter(({ status }) => status !== 'answered')
       .map(({ peerId, reason }) => `${peerId}: ${reason}`)
       .join('; ');
-    return { why, details: { culprits: this.#with('faulty'), waitingFor: this.#with('waiting') } };
+    return { why, details: { culprits: this.#with('faulty') } };
   }
 
   /** Returns undefined if the holders only lack their shares. */
@@ -215,7 +208,7 @@ export class Tally {
   #shortage(): BzzzError {
     const { name, threshold: need } = this.request.key;
     const { why, details } = this.#explanation();
-    const have = this.#with('answered', 'waiting', 'limited').length;
+    const have = this.#with('answered', 'limited').length;
     const missing = this.#with('unavailable', 'starting', 'refused', 'faulty');
     const message = `key ${name} needs ${need} holders to decrypt, but has only ${have} available`;
     return tooFewHolders(message, { why, need, have, missing }).withDetails(details);
@@ -224,14 +217,6 @@ export class Tally {
   #limitError(): BzzzError {
     const { key, requester } = this.request;
     return rateError(key, requester, POLL_MS).withDetails(this.#explanation().details);
-  }
-
-  #timeout(): BzzzError {
-    const { name } = this.request.key;
-    return new BzzzError('TIMEOUT', `decryption with key ${name} was not approved in time`, {
-      ...this.#explanation(),
-      hint: 'try again, and approve the request on those hosts; `bzzz session ls` lists it there',
-    });
   }
 }
 

@@ -1,18 +1,14 @@
 /**
- * The messages of the topic `mpc/decrypt`. A requester sends them
- * to each holder of a key, and a holder reports a refusal by throwing.
- *
- * | request    | response                                                                  |
- * | ---------- | ------------------------------------------------------------------------- |
- * | `decrypt`  | `partials`, or `waiting` while the holder's operator has not decided      |
- * | `finished` | `noted`. The requester has its result, so the holder ends the approval.   |
+ * The messages of the topic `mpc/decrypt`. A requester sends `decrypt` to each holder of a key. The
+ * holder responds with `partials`, or reports a refusal by throwing.
  * @module
  */
 import { z } from 'zod';
-import type { KeyId, RequestId, SessionId } from '../../../base/brands.ts';
+import type { KeyId, SessionId } from '../../../base/brands.ts';
 import { TOPIC_BUDGETS } from '../../../base/budgets.ts';
 import { field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { HOST_APPROVAL_MESSAGES as OLD } from '../../../base/previous-release.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { PROOF_BYTES } from '../../../threshold/decrypt/dleq.ts';
 import { HASH_BYTES, POINT_BYTES } from '../../../threshold/decrypt/groups.ts';
@@ -30,7 +26,7 @@ export interface DecryptMessage {
   /** The session that dealt the epoch's shares. Two sessions can compete for one epoch. */
   readonly link: SessionId;
   readonly input: Input;
-  /** Who made the request, and how much longer that client waits. Approvers see both. */
+  /** Who made the request, and how much longer that client waits. */
   readonly origin: Origin;
   /** Correlates the hosts' audit entries. */
   readonly operationId?: string;
@@ -38,12 +34,12 @@ export interface DecryptMessage {
   readonly evidence?: Evidence;
 }
 
-export type RequestMessage =
-  DecryptMessage | { readonly type: 'finished'; readonly requestId: RequestId };
+type RequestMessage =
+  DecryptMessage | { readonly type: typeof OLD.finished; readonly requestId: string };
 
 export type ResponseMessage =
   | { readonly type: 'partials'; readonly partials: readonly PartialResult[] }
-  | { readonly type: 'waiting' | 'noted' };
+  | { readonly type: typeof OLD.waiting | typeof OLD.noted };
 
 const point = field.bytes(POINT_BYTES);
 const proof = field.bytes(PROOF_BYTES);
@@ -72,7 +68,7 @@ const request = z.discriminatedUnion('type', [
     operationId: operationIdSchema,
     evidence: evidenceSchema.exactOptional(),
   }),
-  wireObject({ type: z.literal('finished'), requestId: field.hash<RequestId>() }),
+  wireObject({ type: z.literal(OLD.finished), requestId: field.hash<string>() }),
 ]);
 
 const response = z.discriminatedUnion('type', [
@@ -80,7 +76,7 @@ const response = z.discriminatedUnion('type', [
     type: z.literal('partials'),
     partials: z.array(wireObject({ value: point, proof })).max(LIMITS.decryptPoints),
   }),
-  wireObject({ type: z.enum(['waiting', 'noted']) }),
+  wireObject({ type: z.enum([OLD.waiting, OLD.noted]) }),
 ]);
 
 const budget = TOPIC_BUDGETS['mpc/decrypt'];

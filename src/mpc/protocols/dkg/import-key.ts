@@ -42,7 +42,7 @@ export async function importKey(
   try {
     const { groupKey } = read.public;
     const nameTaken = (name: string): boolean => isNameTaken(name, context, groupKey);
-    config = planImportConfig(request, read, nameTaken, options, deps);
+    config = planImportConfig(request, read, nameTaken, deps);
     const participant = config.parties[read.share.index - 1];
     if (participant !== self) {
       throw new BzzzError('BAD_REQUEST', `share ${read.share.index} belongs to another host`, {

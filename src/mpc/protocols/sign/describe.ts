@@ -1,20 +1,18 @@
 /**
- * Describes a signing session for the API: its request, pending approvals and refusals.
+ * Describes a signing session for the API: its request, signers and refusals.
  * @module
  */
 
 import type { PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import type { SessionResponse } from '../../api/responses.ts';
-import { effectiveKey } from '../../policy/authority.ts';
-import { operatorsReason } from '../../policy/denied-text.ts';
 import { requestTagOf } from '../../proposal.ts';
 import type { SessionDescription } from '../../runtime/kind.ts';
 import { describeKeySession } from '../../runtime/kind.ts';
 import type { PartyState, SessionView } from '../../sessions/fold.ts';
-import { isResultNote, isTerminal } from '../../sessions/fold.ts';
+import { isResultNote } from '../../sessions/fold.ts';
 import { optionFields, optionsOf } from '../../signing-options.ts';
-import type { KeyInfo, SignedProposal, SignProposal } from '../../types.ts';
+import type { SignedProposal, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import type { Refusal } from './machine/messages.ts';
 import type { SigningSession } from './session.ts';
@@ -30,7 +28,6 @@ export function describeSigning(
   const { deps, results } = context;
   const key = deps.keyring.byId(proposal.keyId)?.key;
   const refusals = session?.refusals ?? new Map<PeerId, Refusal>();
-  const approval = session?.approval;
   const origin = session?.content.origin;
   return {
     ...describeKeySession(proposal.keyId, key),
@@ -40,9 +37,7 @@ export function describeSigning(
     ...optionFields(optionsOf(proposal)),
     requestId: proposal.requestId,
     askId: requestTagOf(proposal),
-    ...waitingOf(proposal, view, key && effectiveKey(key, session?.content.clearance), refusals),
     ...refusalsOf(refusals),
-    ...(approval && { approval }),
     ...(origin && { requestedBy: origin.by, deadline: session?.deadline }),
     // If a session ends quickly, only its proposer sends events. The result still names all
     // signers, and so does the proposer's event.
@@ -75,42 +70,13 @@ function reportedSigners(
 /** The states in which a holder of a key share may still sign. */
 const OPEN: ReadonlySet<unknown> = new Set<PartyState>(['invited', 'joined', 'running']);
 
-/**
- * Lists the holders whose operators have not decided, as far as this host knows, and counts the
- * approvals that are still needed.
- */
-function waitingOf(
-  proposal: SignProposal,
-  view: SessionView,
-  key: KeyInfo | undefined,
-  refusals: ReadonlyMap<PeerId, Refusal>,
-): Pick<SessionResponse, 'waitingFor' | 'needs'> {
-  if (key?.policy !== 'approve' || isTerminal(view.state)) return {};
-  const authorsOf = (what: string): ReadonlySet<PeerId> =>
-    new Set(view.events.flatMap(({ event }) => (event.data.what === what ? [event.author] : [])));
-  const [approved, asked] = [authorsOf('approved'), authorsOf('waiting')];
-  const available = key.parties
-    .map(({ peerId }) => peerId)
-    .filter((peer) => OPEN.has(view.parties.get(peer) ?? 'invited') && !refusals.has(peer));
-  // The proposer counts unless it reports that it asks its operator. An approver must not expect a
-  // further approval that nobody will be asked for.
-  const isYes = (peer: PeerId): boolean =>
-    approved.has(peer) || (peer === proposal.proposer && !asked.has(peer));
-  const waitingFor = available.filter((peer) => !isYes(peer));
-  const needs = Math.max(0, key.threshold - available.filter(isYes).length);
-  return waitingFor.length === 0 ? {} : { waitingFor, needs };
-}
-
 function refusalsOf(refusals: ReadonlyMap<PeerId, Refusal>): Pick<SessionResponse, 'refusals'> {
   if (refusals.size === 0) return {};
   return {
-    refusals: [...refusals].map(([peerId, { rule, reason }]) => {
-      const text = rule === 'approval' ? operatorsReason(reason) : reason;
-      return {
-        peerId,
-        ...(rule === undefined ? {} : { rule }),
-        ...(text === undefined ? {} : { reason: text }),
-      };
-    }),
+    refusals: [...refusals].map(([peerId, { rule, reason }]) => ({
+      peerId,
+      ...(rule === undefined ? {} : { rule }),
+      ...(reason === undefined ? {} : { reason }),
+    })),
   };
 }

@@ -12,8 +12,9 @@ import type { SignRequest } from '../../api/requests.ts';
 import type { Clearance } from '../../policy/authority.ts';
 import { explainRefusal } from '../../policy/ethereum-mistakes.ts';
 import { type KeyRequest, reportedUser, type VerifiedEvidence } from '../../policy/guard.ts';
-import { checkCaller, checkMessage, checkRequester } from '../../policy/policy.ts';
+import { checkMessage, checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
+import { checkConverted } from '../../policy/removed-rules.ts';
 import { hashRequest, type SigningRequest } from '../../policy/request.ts';
 import { parseOptions } from '../../policy/request-options.ts';
 import { REQUEST_TAG_BYTES, withFlag } from '../../proposal.ts';
@@ -27,8 +28,9 @@ import {
 } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { approvalTimeoutMs } from '../../runtime/users.ts';
+import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import { signMeta } from '../../sessions/meta.ts';
-import { callerOfRequest, signOrigin } from '../../sessions/origin.ts';
+import { signOrigin } from '../../sessions/origin.ts';
 import { optionFields, wireOptions } from '../../signing-options.ts';
 import type { KeyInfo, Origin, SignProposal } from '../../types.ts';
 import { withClearance } from './clearance.ts';
@@ -38,7 +40,8 @@ import type { PayloadDistribution } from './payload-distribution.ts';
 /** A client's request that has been hashed and checked against the key's rules. */
 export interface CheckedRequest
   extends SigningRequest,
-    Pick<SignRequest, 'fresh' | 'share' | 'requestedBy' | 'users' | 'operationId'> {
+    Pick<SignRequest, 'fresh' | 'share' | 'operationId'> {
+  readonly requestedBy: string;
   /** The client's timeout. `until` is the resulting deadline on the monotonic clock. */
   readonly timeoutMs: number;
   readonly until: Millis;
@@ -72,8 +75,7 @@ export function checkSignRequest(
     meta: note,
     fresh,
     share,
-    requestedBy,
-    users,
+    requestedBy = DEFAULT_CALLER,
     operationId,
     timeoutMs: requestedMs,
   }: SignRequest,
@@ -94,7 +96,7 @@ export function checkSignRequest(
   deps.emit('audit.requested', { messageHash, ...optionFields(chosen), what: hashed.parsed() });
   const meta = checkMeta(note);
   return withNewEpoch(
-    { ...hashed, meta, fresh, share, requestedBy, users, operationId, timeoutMs, until },
+    { ...hashed, meta, fresh, share, requestedBy, operationId, timeoutMs, until },
     key,
     context,
   );
@@ -111,7 +113,7 @@ export function withNewEpoch(
   { self, deps }: SignContext,
 ): CheckedRequest {
   checkRequester(key, self);
-  checkCaller(key, callerOfRequest(request).by);
+  checkConverted(key);
   try {
     checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);
   } catch (thrown) {
@@ -125,13 +127,13 @@ export const keyRequestOf = (content: CheckedRequest, { self, deps }: SignContex
   key: deps.keyring.get(content.key.keyId).key,
   operation: { action: 'sign', content },
   via: self,
-  by: callerOfRequest(content).by,
+  by: content.requestedBy,
   evidence: content.evidence,
 });
 
 /**
  * Returns the duration of the next session. If the remaining time needs several sessions, it is
- * divided evenly. Otherwise the last session could be too short for an operator to approve it.
+ * divided evenly. Otherwise the last session could be too short to finish.
  */
 export function sessionMs(remainingMs: number, longestMs: number = LIMITS.sessionTtlMs): number {
   const sessions = Math.ceil(remainingMs / longestMs);
@@ -170,11 +172,11 @@ export function planSignature(
   const remainingMs = Math.max(0, Math.floor(until - deps.clock.now()));
   const { claim } = request;
   const origin =
-    isUser || key.ca || key.policy === 'approve' || key.limits?.namedTokens
-      ? { ...callerOfRequest(request), remainingMs, ...(claim && { claimHash: sha256(claim) }) }
+    isUser || key.ca
+      ? { by: request.requestedBy, remainingMs, ...(claim && { claimHash: sha256(claim) }) }
       : undefined;
   const extras = {
-    client: callerOfRequest(request).by,
+    client: request.requestedBy,
     ...(request.operationId && { operationId: request.operationId }),
     ...(shown && { shown }),
     ...(claim && { claim }),

@@ -7,7 +7,7 @@
  */
 
 import { loginNameOf } from '../../../access/types.ts';
-import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { toBzzzError } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
 import type { KeyShare } from '../../../threshold/types.ts';
 import { sameHolders } from '../../key-config.ts';
@@ -21,9 +21,8 @@ import { membership } from '../../runtime/plan.ts';
 import { waitForPeers } from '../../runtime/presence.ts';
 import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
-import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import type { SignatureResult } from '../../types.ts';
-import { awaitsOperator, checkMaySign } from './admit.ts';
+import { checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult, type VerifiedResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
@@ -271,17 +270,13 @@ export class SignRequests {
     return running;
   }
 
-  /**
-   * Waits in the key's queue and opens a session. Requests that need operators' approval bypass the
-   * queue.
-   */
+  /** Waits in the key's queue and opens a session. */
   async #open(
     request: CheckedRequest,
     tag: RequestTag,
     signal: AbortSignal,
   ): Promise<SigningSession> {
     const { key } = request;
-    if (key.policy === 'approve') return this.#begin(request, tag, signal);
     const leave = await this.#queue.enter(key.keyId, signal);
     try {
       const session = await this.#begin(request, tag, signal, leave);
@@ -298,7 +293,7 @@ export class SignRequests {
     request: CheckedRequest,
     tag: RequestTag,
     signal: AbortSignal,
-    leaveQueue?: () => void,
+    leaveQueue: () => void,
   ): Promise<SigningSession> {
     const { key, message, shown, parsed, messageHash, derived, ecdsa, requestId, meta } = request;
     const { deps, options } = this.#context;
@@ -308,8 +303,8 @@ export class SignRequests {
     let plan = planSignature(request, tag, options, deps);
     checkCommon(plan.signed.proposal, this.#context.registry.policy, sizeOf(request));
     if (!this.#rates.tryEnter(key)) {
-      leaveQueue?.();
-      const { requestedBy = DEFAULT_CALLER, until: deadline } = request;
+      leaveQueue();
+      const { requestedBy, until: deadline } = request;
       await this.#rates.enter(key, { requestedBy, deadline, signal });
       throwIfAborted(signal);
       // The key may have been stopped meanwhile, and less time is left for the session.
@@ -318,10 +313,7 @@ export class SignRequests {
     }
     const { signed, body, origin } = plan;
     await checkProgram(deps.policyProgram, signed, request);
-    const share = await this.#ownShare(
-      request,
-      awaitsOperator(signed.proposal, { key, origin }, deps),
-    );
+    const share = await this.#ownShare(request);
     const start = {
       signed,
       boot: options.boot,
@@ -353,23 +345,11 @@ export class SignRequests {
   }
 
   /**
-   * Opens this host's share, if it has one and need not wait for its operator.
-   * @throws REFUSED_BY_POLICY if a share came with a request that must wait; the errors of
-   * `readReturnedShare` and `Clearance.record`.
+   * Opens this host's share, if it has one.
+   * @throws the errors of `readReturnedShare` and `Clearance.record`.
    */
-  async #ownShare(
-    { key, share, clearance }: CheckedRequest,
-    isWaiting: boolean,
-  ): Promise<KeyShare | undefined> {
+  async #ownShare({ key, share, clearance }: CheckedRequest): Promise<KeyShare | undefined> {
     const { deps, self, shares } = this.#context;
-    if (isWaiting) {
-      if (share === undefined) return undefined;
-      throw new BzzzError('REFUSED_BY_POLICY', `a user cannot supply a share of key ${key.name}`, {
-        why: "the key requires approval by hosts, and a user's request does not count as one",
-        hint: 'run the command on the host that exported the share, without a login',
-        details: { rule: 'approval' },
-      });
-    }
     const holds = isHolder(key, self);
     if (clearance && holds) await clearance.record();
     if (share !== undefined) return readReturnedShare(share, key, self, deps.suites);

@@ -7,8 +7,6 @@
  * - If the holders' rate limit refused the session, wait in the key's rate queue and retry.
  * - If a retry fails because the holders are busy or restarting, retry after a delay.
  * - Otherwise, return the error.
- *
- * If the key needs operators' approval, their decisions carry over to the next session.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -75,9 +73,6 @@ export function retryDelayMs(next: NextStep, remainingMs: number): number | unde
   return next === 'end' || remainingMs < delayMs + MIN_SESSION_MS ? undefined : delayMs;
 }
 
-const APPROVAL_HINT =
-  'this key requires approval by operators; retry with a longer --timeout (up to 24h)';
-
 /** Explains why holders that are connected and responsive could not sign with an ECDSA key. */
 function otProblems(
   { content, unpaired }: SigningSession,
@@ -109,33 +104,21 @@ const OT_HINT =
  */
 export function noSignature(
   session: SigningSession,
-  { key, timeoutMs }: Pick<CheckedRequest, 'key' | 'timeoutMs'>,
+  { timeoutMs }: Pick<CheckedRequest, 'timeoutMs'>,
   silent: readonly PeerId[],
   context: SignContext,
 ): BzzzError {
   const { sid } = session;
   const connected = connectedPeers(context.deps);
   const problems = [...otProblems(session, context)].filter(([peer]) => connected.has(peer));
-  const isUndecided = session.approval !== undefined && session.approval.by === undefined;
-  const [present, away] = [
-    [
-      ...(isUndecided ? [context.self] : []),
-      ...silent.filter((p) => connected.has(p) && !problems.some(([peer]) => peer === p)),
-    ],
-    silent.filter((p) => !connected.has(p)),
-  ];
-  const needsApproval = key.policy === 'approve';
-  const who = needsApproval ? 'still waiting for approval on' : 'no response from';
+  const present = silent.filter((p) => connected.has(p) && !problems.some(([peer]) => peer === p));
+  const away = silent.filter((p) => !connected.has(p));
   const why = [
     ...problems.map(([peer, problem]) => `${peer} ${problem}`),
-    ...(present.length === 0 ? [] : [`${who} ${present.join(', ')}`]),
+    ...(present.length === 0 ? [] : [`no response from ${present.join(', ')}`]),
     ...(away.length === 0 ? [] : [`not connected: ${away.join(', ')}`]),
   ];
-  const hints = [
-    ...(problems.length > 0 ? [OT_HINT] : []),
-    ...(needsApproval ? [APPROVAL_HINT] : []),
-    showSessionHint(sid.slice(0, 16)),
-  ];
+  const hints = [...(problems.length > 0 ? [OT_HINT] : []), showSessionHint(sid.slice(0, 16))];
   return new BzzzError('SESSION_EXPIRED', `signing timed out after ${durationText(timeoutMs)}`, {
     ...(why.length === 0 ? {} : { why: why.join('; ') }),
     hint: hints.join('; '),

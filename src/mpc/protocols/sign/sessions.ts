@@ -17,12 +17,11 @@ import { hashRequest } from '../../policy/request.ts';
 import { hasFlag } from '../../proposal.ts';
 import { verifyEvidence } from '../../runtime/users.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
-import { isSameApprovalScope } from '../../sessions/approvals.ts';
 import { openMeta } from '../../sessions/meta.ts';
 import { type ClientClaim, clientClaim, openOrigin } from '../../sessions/origin.ts';
 import { optionsOf } from '../../signing-options.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
-import { checkSessionUser, checkStart } from './admit.ts';
+import { checkAllowed, checkSessionUser } from './admit.ts';
 import { Arbitration } from './arbiter.ts';
 import type { SignContext } from './context.ts';
 import { unpackResult } from './machine/messages.ts';
@@ -77,18 +76,20 @@ export class SigningSessions {
    * so that the two overlap. The machine's messages are held back until the write has finished.
    * @param informed the peers that already have the proposal (the signed request that starts the
    * session). The first one sent it.
-   * @throws BAD_MESSAGE if the proposal does not match its request; the errors of `checkStart`.
+   * @throws BAD_MESSAGE if the proposal does not match its request; the errors of `checkAllowed`.
+   * The caller must then wipe the share.
    */
   async open(
-    given: SigningStart,
+    start: SigningStart,
     body: ProposeBody,
     informed: readonly PeerId[],
   ): Promise<SigningSession> {
     const { registry, self } = this.#context;
-    const start = checkStart(given, this.#context);
+    // The rules may have changed during admission.
+    const user = checkAllowed(start, this.#context);
     const session = new SigningSession(this.#context, start, body, informed);
     const claim = clientClaim(body.client, informed[0] ?? self, start.signed, start.origin);
-    const client = claim && { ...claim, ...start.user, operationId: body.operationId };
+    const client = claim && { ...claim, ...user, operationId: body.operationId };
     const options = { participating: true, sync: false, meta: start.meta, client };
     const written = registry.register(session, start.key.threshold, options);
     registry.begin(session);
@@ -110,7 +111,7 @@ export class SigningSessions {
     request: SigningRequest,
   ): void {
     const { requestId } = result.record;
-    const { results, self, deps, background } = this.#context;
+    const { results, self, background } = this.#context;
     if (isPrivate(request)) {
       const holders = request.key.parties.map(({ peerId }) => peerId);
       results.keepPrivate(sid, result, new Set([proposer, ...holders]));
@@ -119,14 +120,10 @@ export class SigningSessions {
     }
     if (request.clearance)
       background("store a CA's signature", request.clearance.signed(result.record.signature));
-    background('delete a used approval', deps.sessions.approvals.deleteForRequest(requestId));
-    const made = this.find(sid);
     for (const session of this.running()) {
       const { proposal } = session.signed;
       if (session.sid === sid || session.ended || proposal.requestId !== requestId) continue;
       if (!proposal.fresh) session.offer(result.envelope);
-      else if (made !== undefined && isSameApprovalScope(made.signed.proposal, proposal))
-        session.withdrawApproval();
     }
   }
 
@@ -217,9 +214,6 @@ export class SigningSessions {
         session.recheck();
         session.onDisconnected(peer);
       }
-    } else {
-      // The peer may have missed a decision while it was disconnected.
-      for (const session of this.running()) session.publishDecision();
     }
     this.#rankStuck();
   }

@@ -41,7 +41,7 @@ export function onCommitRequest(
       'BAD_MESSAGE',
       `${author} requested a commitment, but this host cannot sign at this point`,
       {
-        why: 'the request has not been approved on this host, or this host has left the session',
+        why: 'this host has no share, or has left the session',
       },
     );
   }

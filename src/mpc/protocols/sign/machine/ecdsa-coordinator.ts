@@ -33,10 +33,8 @@ export function directSigners(
   free: readonly PeerId[],
 ): readonly PeerId[] | undefined {
   const { state, deps } = context;
-  const { threshold, policy } = state.session.start.key;
-  // Under the `approve` policy, only a holder's response shows that it may sign.
-  if (!canSign(context) || policy === 'approve' || state.history.failures.size > 0)
-    return undefined;
+  const { threshold } = state.session.start.key;
+  if (!canSign(context) || state.history.failures.size > 0) return undefined;
   const ot = otPort(deps);
   const peers = ot.peers(deps.self).filter((peer) => free.includes(peer));
   const others = ot.ranked().filter((peer) => peers.includes(peer));

@@ -10,7 +10,7 @@
 import type { PeerId } from '../../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../../base/bytes.ts';
 import { durationText } from '../../../../base/duration-text.ts';
-import { BzzzError, ERRORS, type ErrorCode, type ErrorShape } from '../../../../base/errors.ts';
+import { BzzzError, type ErrorCode, type ErrorShape } from '../../../../base/errors.ts';
 import { refusalHint } from '../../../request-errors.ts';
 import type { Failure } from '../../../types.ts';
 import { requireVerifiable } from './challenge.ts';
@@ -183,13 +183,8 @@ export function failIfTooFew(context: StepContext): void {
 /** Ends the session at its deadline, with an error that lists the parties that did not respond. */
 export function expire(context: StepContext): void {
   const silent = silentParties(context.state, context.deps.self);
-  const { signed, key } = context.state.session.start;
-  const { proposal } = signed;
+  const { proposal } = context.state.session.start.signed;
   const by = context.state.supersededBy;
-  const needsApproval = key.policy === 'approve' && by === undefined;
-  const hint =
-    'retry with a longer --timeout to give operators time to approve; ' +
-    ERRORS.SESSION_EXPIRED.hint;
   const error = new BzzzError(
     'SESSION_EXPIRED',
     `signing timed out after ${durationText(proposal.ttlMs)}`,
@@ -200,7 +195,6 @@ export function expire(context: StepContext): void {
             ? 'no pending responses'
             : `no response from ${silent.join(', ')}`
           : `superseded by session ${by}`,
-      ...(needsApproval ? { hint } : {}),
       details: { silent },
     },
   );

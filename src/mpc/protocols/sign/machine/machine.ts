@@ -238,8 +238,8 @@ function handle(context: StepContext, input: SigningInput): void {
     case 'withdraw':
       onWithdraw(context, input);
       break;
-    case 'approved':
-      onApproved(context, input.share);
+    case 'shareRestored':
+      onShareRestored(context, input.share);
       break;
     case 'refused':
       onRefuse(context, input.from, input);
@@ -467,8 +467,7 @@ function onAbandoned(context: StepContext, coordinator: PeerId): void {
 function onTakeover(context: StepContext): void {
   const { state, deps } = context;
   const idle = state.coordination === undefined && state.supersededBy === undefined;
-  // A holder that is still waiting for its operator's approval leaves coordination to those that
-  // can sign.
+  // A holder without a share leaves coordination to those that can sign.
   const able = state.session.start.share !== undefined || deps.self === state.session.proposer;
   if (!idle || !able || state.culprits.has(deps.self)) return;
   if (state.leasedTo !== undefined) {
@@ -566,19 +565,15 @@ function onWithdraw(context: StepContext, refusal: Refusal): void {
 }
 
 /**
- * Starts signing with the key share that the operator released. Under the `approve` policy the
- * machine has no share until then, so no message from a peer can make it sign.
- *
- * This approval may be the last one needed, so the holder coordinates at once instead of waiting
- * for another coordinator to repeat its request.
+ * Starts signing with a share that was repaired during the session. It may be the last one needed,
+ * so the holder coordinates at once instead of waiting for another coordinator to repeat its request.
  */
-function onApproved(context: StepContext, share: KeyShare): void {
+function onShareRestored(context: StepContext, share: KeyShare): void {
   const { state, deps } = context;
   const { session, phase } = state;
   if ((phase !== 'ready' && phase !== 'running') || session.start.share !== undefined) return;
   assert(session.holders.get(deps.self) === share.index, 'share must belong to this host');
   state.session = { ...session, start: { ...session.start, share } };
-  emit(context, 'approved');
   if (phase !== 'running' || state.supersededBy !== undefined) return;
   clearTimer(context, 'coordinator');
   startAttempt(context);

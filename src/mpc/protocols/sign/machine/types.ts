@@ -62,8 +62,8 @@ export interface SigningStart extends SigningRequest {
   readonly evidence?: VerifiedEvidence | undefined;
   readonly signed: SignedProposal<SignProposal>;
   /**
-   * The key share. Absent on a proposer that has no share, and on a holder that is waiting for its
-   * operator's approval. The shell owns the share and must wipe it.
+   * The key share. Absent on a proposer that has no share.
+   * The shell owns the share and must wipe it.
    */
   readonly share?: KeyShare;
   /**
@@ -303,8 +303,8 @@ export type SigningInput =
   | { readonly type: 'resumed' }
   /** This node will not sign, because of its policy or operator or because it is shutting down. */
   | ({ readonly type: 'withdraw' } & Refusal)
-  /** This node may now sign, because its operator approved or its lost share was repaired. */
-  | { readonly type: 'approved'; readonly share: KeyShare }
+  /** This node may now sign, because its lost share was repaired. */
+  | { readonly type: 'shareRestored'; readonly share: KeyShare }
   /** A holder refused the proposal itself. `from` is authenticated. */
   | ({ readonly type: 'refused'; readonly from: PeerId } & Refusal)
   /** A signed result for this request from another session or from the DHT. */
@@ -353,7 +353,6 @@ const SIGNING_EVENTS = [
   'share',
   'gathered',
   'aborted',
-  'approved',
   'refused',
   'culprit',
   'superseded',

@@ -185,17 +185,3 @@ describe('a 3-of-4 ECDSA key', { timeout: 120_000 }, () => {
     leaving.abort();
   });
 });
-
-it('an ECDSA key starts no round before the operator approves', { timeout: 120_000 }, async () => {
-  const lab = await EcdsaCluster.start({ hosts: 2, holders: 2, threshold: 2, policy: 'approve' });
-  try {
-    await allSetUp(lab.cluster.nodes);
-    const signing = sign(lab.node(0));
-    await until('the approval request', () => lab.node(1).party.pendingApprovals === 1);
-    expect([...lab.messages('ready'), ...lab.messages('round')]).toEqual([]);
-    await lab.node(1).party.sessions.approve(must(lab.messages('commitRequest')[0]).sid);
-    await signing;
-  } finally {
-    await lab.cluster.stop();
-  }
-});
