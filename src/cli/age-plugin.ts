@@ -41,8 +41,8 @@ async function serve(argument: string): Promise<void> {
         timeoutMs: CALL_MS,
         onTokenFailover,
       });
-      const json = { identity, stanzas, timeoutMs: APPROVAL_MS };
-      const { fileKey } = await client.invoke('POST /v1/decrypt/age', { json });
+      const body = { identity, stanzas, timeoutMs: APPROVAL_MS };
+      const { fileKey } = await client.invoke('POST /v1/decrypt/age', { body });
       return fileKey === null ? undefined : Buffer.from(fileKey, 'base64');
     },
     describe: (error) => visible(errorLine(error)),

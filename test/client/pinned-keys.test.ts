@@ -81,13 +81,13 @@ describe('every route that takes a key', () => {
     fields.push(...fieldsOf(query), ...fieldsOf(body));
     const hasKey = scope === 'decrypt' || fields.some((one) => /^(?:key|keyId|name)$/.test(one));
     return hasKey && !Object.values(EXEMPT).some((pattern) => pattern.test(name));
-  }).map(({ name }) => name);
+  }).map(({ name }) => name.replaceAll(/:(\w+)/g, '{$1}'));
 
   const BODIES: Readonly<Record<string, object>> = {
     'POST /v1/sign': { key: 'k', message: '00' },
     'POST /v1/decrypt': { key: 'k', ciphertext: CIPHERTEXT },
     'POST /v1/decrypt/age': { key: 'k', identity: ageIdentity(PUBLIC_KEY), stanzas: [] },
-    'POST /v1/keys/:name/encrypt': { plaintext: '' },
+    'POST /v1/keys/{name}/encrypt': { plaintext: '' },
   };
   const params = { name: 'k', key: 'k' };
 
@@ -100,15 +100,9 @@ describe('every route that takes a key', () => {
       library: (route: string): Promise<unknown> =>
         route.includes('/decrypt')
           ? client.decrypt('k', CIPHERTEXT)
-          : client.call(
-              route.replaceAll(/:(\w+)/g, '{$1}') as never,
-              { path: params, body: BODIES[route] } as never,
-            ),
+          : client.call(route as never, { path: params, body: BODIES[route] } as never),
       cli: (route: string): Promise<unknown> =>
-        command.invoke(
-          route as 'POST /v1/keys/:name/repair',
-          { params, json: BODIES[route] } as never,
-        ),
+        command.invoke(route as 'POST /v1/keys', { path: params, body: BODIES[route] } as never),
     };
   }
 

@@ -29,7 +29,7 @@ beforeAll(async () => {
   cluster = await Cluster.start(3);
   users = await Users.init(cluster);
   tls = await api(cluster.founder).invoke('POST /v1/ca', {
-    json: { name: 'tls', names: ['*.lab'], guard: null },
+    body: { name: 'tls', names: ['*.lab'], guard: null },
   });
   writeFileSync(at('tls.crt'), tls.chain!.pem);
   for (const name of ['good', 'bad']) {
@@ -134,7 +134,7 @@ it('keeps every confirmed revocation in every later list, while daemons are kill
     return seen.get(base64)!;
   };
   const poll = async (node: TestNode) => {
-    const { newest, unmerged } = await api(node).invoke('GET /v1/ca/:key/lists', { params });
+    const { newest, unmerged } = await api(node).invoke('GET /v1/ca/{key}/lists', { path: params });
     for (const list of unmerged) see(list);
     return see(newest!);
   };
@@ -143,11 +143,11 @@ it('keeps every confirmed revocation in every later list, while daemons are kill
   const serials = Array.from({ length: 100 }, (_, i) => (0x1000 + i).toString(16));
   // Only requests with the same note share a list, so the hosts compete for about 30 lists.
   const requests = serials.map(async (serial, i) => {
-    const json = { serials: [serial], meta: `group ${i % 10}`, timeoutMs: 100_000 };
+    const body = { serials: [serial], meta: `group ${i % 10}`, timeoutMs: 100_000 };
     // Each of the three kills can interrupt a request.
     for (let attempt = 0; attempt < 6 && !confirmed.has(serial); attempt++) {
       await api(cluster.node((i + attempt) % 3))
-        .invoke('POST /v1/ca/:key/revoke', { params, json })
+        .invoke('POST /v1/ca/{key}/revoke', { path: params, body })
         .then(
           ({ list }) => confirmed.set(serial, see(list).number),
           (thrown) => {
@@ -181,9 +181,9 @@ it('keeps every confirmed revocation in every later list, while daemons are kill
   for (const [i, node] of cluster.nodes.entries())
     see(
       (
-        await api(node).invoke('POST /v1/ca/:key/revoke', {
-          params,
-          json: { serials: [`0${i + 1}`] },
+        await api(node).invoke('POST /v1/ca/{key}/revoke', {
+          path: params,
+          body: { serials: [`0${i + 1}`] },
         })
       ).list,
     );

@@ -308,7 +308,7 @@ async function archive(context: Context, file: string, before: string): Promise<
       });
     },
   });
-  const { rows } = await client.invoke('POST /v1/audit/archived', { json: { ...end, keptTo } });
+  const { rows } = await client.invoke('POST /v1/audit/archived', { body: { ...end, keptTo } });
   context.result({ file, rows, ...range }, (done) =>
     fields([
       ['file', done.file],

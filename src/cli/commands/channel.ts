@@ -43,7 +43,7 @@ async function publish(context: Context, channel: string, given?: string): Promi
   const message = await readMessage(context, given);
   const client = await context.client({ waitForStart: true });
   const published = await client.invoke('POST /v1/channels/publish', {
-    json: { channel, message },
+    body: { channel, message },
   });
   context.result(
     published,

@@ -60,7 +60,7 @@ const openWarning = (one: Issued): string =>
 
 async function revoke(context: Context, { issuer, id }: Issued): Promise<void> {
   try {
-    await issuer.invoke('DELETE /v1/invitations/:id', { params: { id } });
+    await issuer.invoke('DELETE /v1/invitations/{id}', { path: { id } });
     context.inform(`revoked invitation ${id}`);
   } catch (thrown) {
     if (!issuer.login || context.signal.aborted) throw thrown;

@@ -128,7 +128,7 @@ export async function approveOnAll(
       s.rosterApproval,
       await host.invoke('POST /v1/roster/approve', {
         ...call,
-        json: { change, peer, ...(force && { force }), ...(role !== undefined && { role }) },
+        body: { change, peer, ...(force && { force }), ...(role !== undefined && { role }) },
       }),
     );
   const responses = await (change === 'remove' && !force
@@ -181,7 +181,7 @@ export async function withdrawOnAll(
   json: { readonly peer?: string },
 ): Promise<{ readonly withdrawn: readonly string[] }> {
   const responses = await onAllHosts(context, await allHosts(context), async (host) =>
-    validated(s.rosterDenial, await host.invoke('POST /v1/roster/deny', { json })),
+    validated(s.rosterDenial, await host.invoke('POST /v1/roster/deny', { body: json })),
   );
   return { withdrawn: [...new Set(responses.flatMap(({ value }) => value.withdrawn))] };
 }
@@ -217,7 +217,7 @@ export async function revokeOnAll(
   readonly isComplete?: false;
 }> {
   const { responses, failures } = await askEach(await allHosts(context), async (host) =>
-    validated(s.revoked, await host.invoke('DELETE /v1/invitations/:id', { params: { id } })),
+    validated(s.revoked, await host.invoke('DELETE /v1/invitations/{id}', { path: { id } })),
   );
   const faults = failures.filter(({ value }) => value.code !== 'NOT_FOUND');
   if (responses.length === 0) throw errorOf(faults.length > 0 ? faults : failures);
@@ -279,7 +279,7 @@ export async function transferOnAny(
       'two hosts have not confirmed the new leader; compare `bzzz leader --endpoint HOST` for each host',
     ]);
   const transfer = async (host: ControlClient): Promise<Leader> =>
-    validated(leaderSchema, await host.invoke('POST /v1/leader/transfer', { json }));
+    validated(leaderSchema, await host.invoke('POST /v1/leader/transfer', { body: json }));
   if (before === undefined) {
     const claimed = await transfer(client);
     warnUnconfirmed();

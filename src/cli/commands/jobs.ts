@@ -77,8 +77,8 @@ async function submit(
   // The subject of a refresh is `KEY` or `KEY@EPOCH`. Check first that the key exists.
   const [key = ''] = subject.split('@');
   if (kind === 'refresh') await client.viewOfKey(key);
-  const json = { kind, subject, ...(id === undefined ? {} : { id }) };
-  const job = await client.invoke('POST /v1/jobs', { json });
+  const body = { kind, subject, ...(id === undefined ? {} : { id }) };
+  const job = await client.invoke('POST /v1/jobs', { body });
   const members = await membersToShow(context, client);
   context.result(
     job,

@@ -56,7 +56,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   const { members } = await client.invoke('GET /v1/roster');
   const nameOf = nameLookup(members, context.full);
   const peerId = resolveMember(members, options.with);
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const key = await client.invoke('GET /v1/keys/{name}', { path: { name } });
   const conflict = key.conflicts?.find((one) => one.peerId === peerId);
   const difference =
     conflict === undefined
@@ -66,12 +66,15 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   await confirmAdoption(context, client, { key, adopted: conflict }, options.yes, text);
   // Send the hash of the configuration that the operator saw, so that the daemon cannot sign an
   // approval of a different one.
-  const json = {
+  const body = {
     with: peerId,
     from: options.from,
     configHash: conflict?.configHash ?? key.configHash,
   };
-  const result = await client.invoke('POST /v1/keys/:name/resolve', { params: { name }, json });
+  const result = await client.invoke('POST /v1/keys/{name}/resolve', {
+    path: { name },
+    body,
+  });
   if (result.state === 'done') return show(context, client, result, result.key);
   const hosts = result.waitingFor.map(nameOf).sort().join(', ');
   throw new BzzzError(
@@ -99,7 +102,7 @@ async function trust(
     });
   }
   const client = await context.client({ waitForStart: true });
-  const before = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const before = await client.invoke('GET /v1/keys/{name}', { path: { name } });
   const adopted = before.conflicts?.find((one) => one.configHash === configHash);
   const text =
     `This host will adopt a different configuration of key ${visible(before.name)} without verifying the holders' consent.\n` +
@@ -108,9 +111,9 @@ async function trust(
       : conflictText(context, before, adopted, await fetchNames(context, client))) +
     'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
   await confirmAdoption(context, client, { key: before, adopted }, yes, text);
-  const key = await client.invoke('POST /v1/keys/:name/trust', {
-    params: { name },
-    json: { configHash },
+  const key = await client.invoke('POST /v1/keys/{name}/trust', {
+    path: { name },
+    body: { configHash },
   });
   await show(context, client, key, key);
 }
@@ -127,7 +130,7 @@ async function forgetPrompt(
   client: ControlClient,
   name: string,
 ): Promise<Prompt | undefined> {
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const key = await client.invoke('GET /v1/keys/{name}', { path: { name } });
   const unconfirmed = key.redundancy?.retainedFor;
   if (unconfirmed === undefined || key.status !== 'public') return undefined;
   const hosts = unconfirmed.map(await fetchNames(context, client)).join(', ');
@@ -153,8 +156,8 @@ async function forget(
     const prompt = await forgetPrompt(context, client, key);
     if (prompt !== undefined) await requireName(context, yes, prompt);
   }
-  const json = { key, creator, undo };
-  const result = await client.invoke('POST /v1/keys/forget', { json });
+  const body = { key, creator, undo };
+  const result = await client.invoke('POST /v1/keys/forget', { body });
   context.result(result, ({ forgotten, kept }) => {
     if (undo === true) return 'This host will accept these keys again.\n';
     const target = creator === undefined ? forgotten.join('') : `--creator ${visible(creator)}`;

@@ -78,7 +78,7 @@ async function exported(
 ): Promise<Pick<ExportResponse, 'text'> & { readonly format: string }> {
   if (format !== 'openpgp') {
     const query = { format, path, network };
-    return client.invoke('GET /v1/keys/:name/export', { params: { name }, query });
+    return client.invoke('GET /v1/keys/{name}/export', { path: { name }, query });
   }
   const { openPgpExport } = await import('./signing/export-openpgp.ts');
   return { format, text: await openPgpExport(context, client, name) };
@@ -95,7 +95,7 @@ async function exportShare(context: Context, name: string, options: ExportOption
     });
   }
   const client = await context.client({ waitForStart: true });
-  const { text } = await client.invoke('POST /v1/keys/:name/share-export', { params: { name } });
+  const { text } = await client.invoke('POST /v1/keys/{name}/share-export', { path: { name } });
   await writeShare(context, options.out, text);
   const document = { format: options.format, file: options.out, warning: WARNING };
   context.result(
@@ -112,7 +112,7 @@ async function exportShare(context: Context, name: string, options: ExportOption
  */
 async function takeShare(context: Context, name: string, out: string): Promise<void> {
   const client = await context.client({ waitForStart: true, uninterruptible: true });
-  const lent = await client.invoke('POST /v1/keys/:name/share/lend', { params: { name } });
+  const lent = await client.invoke('POST /v1/keys/{name}/share/lend', { path: { name } });
   await storeLentShare(context, client, { name, out, ...lent });
   const document = { file: out, warning: WARNING };
   context.result(
@@ -128,9 +128,9 @@ async function storeLentShare(
   { name, out, text, receipt }: LentShareResponse & { readonly name: string; readonly out: string },
 ): Promise<void> {
   const settle = (written: boolean): Promise<unknown> =>
-    client.invoke('POST /v1/keys/:name/share/settle', {
-      params: { name },
-      json: { receipt, written },
+    client.invoke('POST /v1/keys/{name}/share/settle', {
+      path: { name },
+      body: { receipt, written },
     });
   try {
     await writeShare(context, out, text);
@@ -229,7 +229,7 @@ async function importShare(
       why: 'the file is too large',
       hint: 'pass the public key package to --public',
     });
-  const json = {
+  const body = {
     name: options.name,
     keyPackage: packageText(secret),
     publicKeyPackage: packageText(await readInput(publicFile, PACKAGE_BYTES, tooLarge)),
@@ -239,7 +239,7 @@ async function importShare(
   };
   secret.fill(0);
   const client = await context.client({ waitForStart: true });
-  const done = await client.invoke('POST /v1/keys/import', { json, timeoutMs: times.client });
+  const done = await client.invoke('POST /v1/keys/import', { body, timeoutMs: times.client });
   const names = await memberNames(context, client);
   const { key, waitingFor } = done;
   if (key === null) {

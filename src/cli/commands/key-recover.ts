@@ -97,7 +97,7 @@ async function selectKeys(
   name: string | undefined,
   participants: readonly string[],
 ): Promise<readonly KeyView[]> {
-  if (name !== undefined) return [await client.invoke('GET /v1/keys/:name', { params: { name } })];
+  if (name !== undefined) return [await client.invoke('GET /v1/keys/{name}', { path: { name } })];
   const keys = await client.invoke('GET /v1/keys');
   return keys.filter(
     ({ status, waitingFor, parties }) =>
@@ -189,9 +189,9 @@ async function recover(
 
   const reviews = new Map<KeyView, RecoveryReview>();
   const reviewKey = async (key: KeyView, backups?: readonly string[]): Promise<void> => {
-    const review = await client.invoke('POST /v1/keys/:name/recover/review', {
-      params: { name: key.keyId },
-      json: { participants, backups },
+    const review = await client.invoke('POST /v1/keys/{name}/recover/review', {
+      path: { name: key.keyId },
+      body: { participants, backups },
       timeoutMs,
     });
     if (review.state === 'needed' && !context.json)
@@ -241,13 +241,21 @@ async function recover(
 
   const results: ResolveResponse[] = [];
   for (const [key, { planHash, state }] of reviews) {
-    const params = { name: key.keyId };
-    const json = { participants, planHash, timeoutMs: server };
+    const path = { name: key.keyId };
+    const body = { participants, planHash, timeoutMs: server };
     await forKey(key, async () => {
       results.push(
         state === 'done'
-          ? { state, waitingFor: [], key: await client.invoke('GET /v1/keys/:name', { params }) }
-          : await client.invoke('POST /v1/keys/:name/recover', { params, json, timeoutMs }),
+          ? {
+              state,
+              waitingFor: [],
+              key: await client.invoke('GET /v1/keys/{name}', { path }),
+            }
+          : await client.invoke('POST /v1/keys/{name}/recover', {
+              path,
+              body,
+              timeoutMs,
+            }),
       );
     });
   }

@@ -53,15 +53,15 @@ async function retire(
   { wipe = false, dryRun = false, yes }: RetireOptions,
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const before = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const before = await client.invoke('GET /v1/keys/{name}', { path: { name } });
   const usage = isRetired(before) && !dryRun ? undefined : await fetchUsage(client, before);
   const text = effectText(before, wipe) + (usage === undefined ? '' : usageText(before, usage));
   if (dryRun) return context.result(usage, () => `${text}Dry run: nothing was changed.\n`);
   const names = [before.name, before.keyId] as const;
   await confirmLoss(context, yes, async () => ({ text, subject: 'key', names }));
   if (context.quiet) context.warn(dataLossRows(before).flatMap(({ values }) => values));
-  const json = { wipe };
-  const key = await client.invoke('POST /v1/keys/:name/retire', { params: { name }, json });
+  const body = { wipe };
+  const key = await client.invoke('POST /v1/keys/{name}/retire', { path: { name }, body });
   const open = key.changes?.filter(({ retires }) => retires) ?? [];
   if (!context.json && open.length > 0) {
     const nameOf = await fetchNames(context, client);

@@ -67,7 +67,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const isOwned = await isOwnedName(client, name);
   const size =
     threshold === undefined && !isOwned ? await defaultSize(client, fields) : { threshold };
-  const json = {
+  const body = {
     name,
     suite: options.suite,
     ...fields,
@@ -79,7 +79,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const route = isOwned ? 'POST /v1/owned-keys' : 'POST /v1/keys';
   // The check of an owned key refuses the null of --no-guard.
   const request = client.invoke(route, {
-    json: json as Omit<typeof json, 'guard'>,
+    body: body as Omit<typeof body, 'guard'>,
     timeoutMs: times.client,
   });
   const made = isOwned ? request : whileEnrolling(context, client, name, request);
@@ -177,7 +177,7 @@ async function pinKey(context: Context, keyId: string): Promise<void> {
       hint: 'select the saved login with --login, or a login file with --token-file FILE',
     });
   }
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name: keyId } });
+  const key = await client.invoke('GET /v1/keys/{name}', { path: { name: keyId } });
   await acceptKey(client.login, key);
   const { name } = key;
   context.result({ name, keyId }, () => `${visible(`pinned the name ${name} to key ${keyId}`)}\n`);

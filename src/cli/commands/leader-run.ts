@@ -60,7 +60,7 @@ async function firstRequest(context: Context, { file, args }: LeaderProgram): Pr
   const id = toHex(sha256(utf8Bytes(JSON.stringify([file, args]))));
   const report: AskLease = (client, state, timeoutMs) =>
     client.invoke('POST /v1/leader/lease', {
-      json: { id, name: programName(file), state },
+      body: { id, name: programName(file), state },
       ...(timeoutMs && { timeoutMs }),
     });
   const read: AskLease = (client, _state, timeoutMs) =>

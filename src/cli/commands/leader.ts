@@ -51,7 +51,7 @@ async function transfer(context: Context, to: string | undefined): Promise<void>
   const next = (await distrustsHosts(client))
     ? await (await import('./host-requests.ts')).transferOnAny(context, client, to)
     : await client.invoke('POST /v1/leader/transfer', {
-        json: to === undefined ? {} : { to },
+        body: to === undefined ? {} : { to },
       });
   const members = await membersToShow(context, client);
   context.result(

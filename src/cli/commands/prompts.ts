@@ -31,7 +31,7 @@ const fetchRoster = (client: ControlClient): Promise<RosterResponse> =>
   client.invoke('GET /v1/roster');
 
 const fetchKey = (client: ControlClient, name: string): Promise<KeyView> =>
-  client.invoke('GET /v1/keys/:name', { params: { name } });
+  client.invoke('GET /v1/keys/{name}', { path: { name } });
 
 /**
  * Lists the keys of which a host holds a share, such as `release (2 of 3 sign)`, and those that
@@ -161,7 +161,7 @@ export async function approvePrompt(
   client: ControlClient,
   id: string,
 ): Promise<(Prompt & { readonly retires?: true }) | undefined> {
-  const { change, keyId } = await client.invoke('GET /v1/sessions/:id', { params: { id } });
+  const { change, keyId } = await client.invoke('GET /v1/sessions/{id}', { path: { id } });
   if (change?.state !== 'open') return undefined;
   const { key, before, after, needs } = change;
   const names: Prompt['names'] = keyId === undefined ? [key] : [key, keyId];

@@ -130,9 +130,9 @@ async function purgeEach(
   requests: readonly PurgeRequest[],
 ): Promise<readonly PurgeResponse[]> {
   const done = new Map<string, PurgeResponse>();
-  const purgeOne = async (json: PurgeRequest): Promise<void> => {
-    const request = () => client.invoke('POST /v1/records/purge', { json });
-    done.set(json.address, await waitingForRateLimit(context, request));
+  const purgeOne = async (body: PurgeRequest): Promise<void> => {
+    const request = () => client.invoke('POST /v1/records/purge', { body });
+    done.set(body.address, await waitingForRateLimit(context, request));
   };
   try {
     await forEachConcurrently(requests, PARALLEL, purgeOne);

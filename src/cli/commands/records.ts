@@ -140,8 +140,8 @@ async function remove(
   const address = await addressArgument(client, what);
   refuseOptions({ ack, ifVersion, request }, 'for a content hash');
   await confirm(context, options.yes, () => unpinPrompt(client, address));
-  const json = { content: address };
-  const done = await client.invoke('POST /v1/records/rm', { json });
+  const body = { content: address };
+  const done = await client.invoke('POST /v1/records/rm', { body });
   const names = await memberNames(context, client);
   context.result(done, (r) => removedText(context, r, names));
 }

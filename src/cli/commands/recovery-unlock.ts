@@ -59,11 +59,11 @@ export async function unlock(context: Context, file: string): Promise<void> {
   const timeoutMs = context.sessionTimeouts().client;
   const issued = issuePass(key, { clusterId, host, nowMs: Date.now() }, systemRandom);
   using secret = issued.oneTimeSecret;
-  const json = {
+  const body = {
     pass: issued.pass.toBase64(),
     oneTimeSecret: Buffer.from(reveal(secret)).toString('hex'),
   };
-  const unlocked = await client.invoke('POST /v1/recovery/unlock', { json, timeoutMs });
+  const unlocked = await client.invoke('POST /v1/recovery/unlock', { body, timeoutMs });
   const keys: KeyResult[] = [];
   let firstError: unknown;
   for (const { keyId, name } of unlocked.keys) {
@@ -132,10 +132,10 @@ function checkOwnKey({ hosts, self }: RecoveryListView, key: RecoveryKey, file: 
 
 async function installSealedShares(keyId: string, unlocking: Unlocking): Promise<ShareState> {
   const { client, key, clusterId, host, timeoutMs } = unlocking;
-  const call = { params: { name: keyId }, timeoutMs };
+  const call = { path: { name: keyId }, timeoutMs };
   const shares: string[] = [];
   let failure: unknown;
-  for (const encoded of (await client.invoke('GET /v1/keys/:name/seals', call)).sets) {
+  for (const encoded of (await client.invoke('GET /v1/keys/{name}/seals', call)).sets) {
     const set = verifySealSet(sealSetCodec.decode(Buffer.from(encoded, 'base64')), { clusterId });
     // A bad seal of one link must not block the others, so it is reported afterwards.
     const opened = await openOwnSeal(set, host, key).catch((thrown: unknown) => {
@@ -149,7 +149,7 @@ async function installSealedShares(keyId: string, unlocking: Unlocking): Promise
   const { state } =
     shares.length === 0
       ? ({ state: 'no-seal' } as const)
-      : await client.invoke('POST /v1/keys/:name/seals', { ...call, json: { shares } });
+      : await client.invoke('POST /v1/keys/{name}/seals', { ...call, body: { shares } });
   if (failure !== undefined && state !== 'repaired') throw failure;
   return state;
 }

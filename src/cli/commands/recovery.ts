@@ -123,7 +123,7 @@ async function add(context: Context, file: string): Promise<void> {
   const { readRecoveryListFile } = await import('../terminal/recovery-list-file.ts');
   const hosts = await readRecoveryListFile(file, context);
   const client = await context.client({ waitForStart: true });
-  printList(context, await client.invoke('POST /v1/recovery/add', { json: { hosts } }));
+  printList(context, await client.invoke('POST /v1/recovery/add', { body: { hosts } }));
   context.inform(
     'next: copy the file from your own machine to every other host, and add it there too',
   );
@@ -150,7 +150,7 @@ async function set(context: Context, file: string, yes: string | undefined): Pro
       'Continue only if you made these changes, with lines from your own `bzzz recovery keygen`.\n';
     return { text, subject: 'cluster', names: [cluster] };
   });
-  printList(context, await client.invoke('POST /v1/recovery', { json: { hosts } }));
+  printList(context, await client.invoke('POST /v1/recovery', { body: { hosts } }));
   context.inform(
     'next: set the same list on every other host, refresh any keys that are not yet protected, and run `bzzz snapshot save FILE`',
   );
@@ -163,7 +163,7 @@ async function clear(context: Context, yes: string | undefined): Promise<void> {
     `Without a recovery list, this host no longer protects the keys of cluster ${cluster} against\n` +
     "stolen identity keys. It can save no snapshots, and other hosts' new snapshots will lack its shares.\n";
   await requireName(context, yes, { text, subject: 'cluster', names: [cluster] });
-  printList(context, await client.invoke('POST /v1/recovery', { json: { hosts: [] } }));
+  printList(context, await client.invoke('POST /v1/recovery', { body: { hosts: [] } }));
 }
 
 /** The text is itself a valid list, which identifies the hosts by peer id. */

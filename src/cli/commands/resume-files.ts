@@ -80,9 +80,9 @@ export async function applyFiles(
   if (histories.size > 0) report(`applied ${counted(applied, 'later version')} of the access list`);
   let merged = 0;
   for (const { key, list } of lists) {
-    const { isNew } = await client.invoke('POST /v1/ca/:key/lists', {
-      params: { key },
-      json: { list },
+    const { isNew } = await client.invoke('POST /v1/ca/{key}/lists', {
+      path: { key },
+      body: { list },
     });
     if (isNew) merged++;
   }

@@ -79,7 +79,7 @@ export async function applyHistories(
       .slice(at, at + PAGE_LISTS)
       .map(encodeSignedList)
       .map((bytes) => bytes.toBase64());
-    await client.invoke('POST /v1/resume/lists', { json: { lists } });
+    await client.invoke('POST /v1/resume/lists', { body: { lists } });
   }
   return later.length;
 }

@@ -108,8 +108,11 @@ async function resume(
       for (const [kind, warning] of Object.entries(UNREVIEWED))
         if (chosen.some((item) => item.kind === kind)) context.warn([warning]);
     }
-    const json = { items: chosen.map(({ kind, id }) => ({ kind, id })) };
-    await client.invoke('POST /v1/resume', { json, timeoutMs: context.timeoutMs ?? RESUME_MS });
+    const body = { items: chosen.map(({ kind, id }) => ({ kind, id })) };
+    await client.invoke('POST /v1/resume', {
+      body,
+      timeoutMs: context.timeoutMs ?? RESUME_MS,
+    });
     state = await client.invoke('GET /v1/resume');
   }
   context.result(

@@ -48,7 +48,7 @@ export async function approve(context: Context, peer: string, role?: string): Pr
   const result = client.login
     ? await (await hostRequests()).approveOnAll(context, 'admit', peer, limits)
     : await client.invoke('POST /v1/roster/approve', {
-        json: { change: 'admit', peer, ...limits },
+        body: { change: 'admit', peer, ...limits },
       });
   const { epoch, pending, applicant } = result;
   // The name reveals a mistake, such as the peer ID of a host that was a member already.
@@ -101,7 +101,7 @@ export async function approveInvitation(
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const request = (host: ControlClient, from: string) =>
-    host.invoke('POST /v1/invitations/:id/approve', { params: { id }, json: { from, ...limits } });
+    host.invoke('POST /v1/invitations/{id}/approve', { path: { id }, body: { from, ...limits } });
   const approval = client.login
     ? await (await hostRequests()).approveInvitationOnAll(context, client, inviter, request)
     : await request(client, inviter);
@@ -119,10 +119,10 @@ export async function approveInvitation(
 /** @param peer undefined withdraws the approval of hardening. */
 export async function deny(context: Context, peer: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const json = peer === undefined ? {} : { peer };
+  const body = peer === undefined ? {} : { peer };
   const { withdrawn } = client.login
-    ? await (await hostRequests()).withdrawOnAll(context, json)
-    : await client.invoke('POST /v1/roster/deny', { json });
+    ? await (await hostRequests()).withdrawOnAll(context, body)
+    : await client.invoke('POST /v1/roster/deny', { body });
   context.result({ withdrawn }, () => fields([['withdrawn', withdrawn.join(', ') || 'nothing']]));
   if (withdrawn.length > 0)
     context.inform(
@@ -160,7 +160,7 @@ export async function harden(
   refuseLogin(client, 'hardening the cluster');
   if (options.cancel) return deny(context, undefined);
   const { cluster: confirm, members, head } = await client.invoke('GET /v1/roster');
-  let result = await client.invoke('POST /v1/roster/harden', { json: { confirm, dryRun: true } });
+  let result = await client.invoke('POST /v1/roster/harden', { body: { confirm, dryRun: true } });
   const rows = members.map(({ peerId, name = '', role }) => [peerId, name, role]);
   const list = table(['PEER', 'NAME', 'ROLE'], rows, 1_000);
   // Hardening cannot be undone, so this comes before the confirmation.
@@ -175,7 +175,7 @@ export async function harden(
     if (yes === undefined || !(context.json || context.quiet))
       context.io.err.write(`${list}\n${EFFECTS}`);
     await requireName(context, yes, { text: '', subject: 'cluster', names: [confirm] });
-    result = await client.invoke('POST /v1/roster/harden', { json: { confirm, head } });
+    result = await client.invoke('POST /v1/roster/harden', { body: { confirm, head } });
   }
   // A guard needs users.
   const hasUsers = typeof (await client.invoke('GET /v1/access')).list === 'string';

@@ -103,7 +103,7 @@ export async function rollBack(context: Context, options: RollbackOptions): Prom
   const { cluster, hardened } = await client.invoke('GET /v1/roster');
   const common = { fromEpoch, confirm: cluster };
   const plan = await client.invoke('POST /v1/roster/rollback', {
-    json: { ...common, voters, without, readmit, dryRun: true },
+    body: { ...common, voters, without, readmit, dryRun: true },
   });
   if (hardened) warnOfSoleEndorser(context, voters);
   if (dryRun) return context.result(plan, () => planText(context, plan));
@@ -114,8 +114,8 @@ export async function rollBack(context: Context, options: RollbackOptions): Prom
     'that do not run the same command will be left with a conflicting roster.\n';
   await requireName(context, yes, { text, subject: 'cluster', names: [cluster] });
   // Send the reviewed peer IDs, because a name may refer to another host by now.
-  const json = { ...common, voters: plan.voters, without: plan.without, readmit: plan.readmit };
-  const result = await client.invoke('POST /v1/roster/rollback', { json });
+  const body = { ...common, voters: plan.voters, without: plan.without, readmit: plan.readmit };
+  const result = await client.invoke('POST /v1/roster/rollback', { body });
   context.result(result, () => resultText(context, result));
 }
 

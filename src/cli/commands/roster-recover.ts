@@ -58,8 +58,8 @@ export async function recover(context: Context, options: RecoverOptions): Promis
   const roster = await client.invoke('GET /v1/roster');
   if (roster.hardened) warnOfSoleEndorser(context, voters);
   await requireName(context, options.yes, recoveryPrompt(roster, voters));
-  const json = { voters, confirm: roster.cluster };
-  const done = await client.invoke('POST /v1/roster/recover', { json });
+  const body = { voters, confirm: roster.cluster };
+  const done = await client.invoke('POST /v1/roster/recover', { body });
   context.result(done, (d) => recoveryText(d, roster));
 }
 

@@ -105,7 +105,7 @@ async function remove(context: Context, peer: string, flags: DepartureFlags): Pr
   if (client.login) return removeAsAdministrator(context, peer, flags);
   await confirmLoss(context, yes, () => removePrompt(client, peer, force));
   const done = await withHandover(context, (call) =>
-    client.invoke('POST /v1/roster/remove', { ...call, json: { peer, ...(force && { force }) } }),
+    client.invoke('POST /v1/roster/remove', { ...call, body: { peer, ...(force && { force }) } }),
   );
   context.result(done, (d) =>
     fields([
@@ -129,7 +129,7 @@ async function changeVote(
   const client = await context.client({ waitForStart: true });
   const done = client.login
     ? await changeAsAdministrator(context, verb, peer)
-    : await client.invoke(`POST /v1/roster/${verb}`, { json: { peer } });
+    : await client.invoke(`POST /v1/roster/${verb}`, { body: { peer } });
   context.result(done, (d) => fields([[`${verb}d at epoch`, d.epoch]]));
 }
 

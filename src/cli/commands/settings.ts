@@ -32,16 +32,16 @@ async function readValue({ io }: Context): Promise<string> {
   return (await readSecretText('-', options)).trim();
 }
 
-async function change(context: Context, json: SettingChange): Promise<SettingChangeResponse> {
-  const isLocal = !json.temporary && !(await context.isRemote());
+async function change(context: Context, body: SettingChange): Promise<SettingChangeResponse> {
+  const isLocal = !body.temporary && !(await context.isRemote());
   if (isLocal && (await serviceSettingsOfRoot(context)) !== undefined) {
     const { changeServiceSetting } = await import('../service/setting-change.ts');
     const load = (fileText?: string) => context.settings(serviceEnv(), fileText);
-    const changed = await changeServiceSetting(context, json, load);
+    const changed = await changeServiceSetting(context, body, load);
     if (changed !== undefined) return changed;
   }
   const client = await context.client({ waitForStart: true });
-  return client.invoke('POST /v1/config', { json });
+  return client.invoke('POST /v1/config', { body });
 }
 
 /** @param given undefined resets the setting to its default. */

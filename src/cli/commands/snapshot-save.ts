@@ -111,7 +111,7 @@ export async function saveSnapshot(context: Context, path: string): Promise<void
     );
   }
   if (isComplete) {
-    await client.invoke('POST /v1/snapshot/kept', { json: { digest } }).catch((thrown: unknown) => {
+    await client.invoke('POST /v1/snapshot/kept', { body: { digest } }).catch((thrown: unknown) => {
       saved.warnings.push(`the snapshot is saved, but was not recorded: ${errorText(thrown)}`);
     });
   }

@@ -31,8 +31,8 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
   const { may, name, ttl, out } = options;
   const client = await context.client({ waitForStart: true });
   const ttlMs = ttl === undefined ? undefined : durationMs('--ttl', ttl);
-  const json = { may, name, ttlMs };
-  const created = await client.invoke('POST /v1/tokens', { json });
+  const body = { may, name, ttlMs };
+  const created = await client.invoke('POST /v1/tokens', { body });
   if (out !== undefined) {
     try {
       await writeOutput(context, out, Buffer.from(`${created.token}\n`), {
@@ -42,7 +42,7 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
     } catch (thrown) {
       // The token could not be saved, so revoke it. Otherwise an unusable token would keep the name
       // taken.
-      await client.invoke('DELETE /v1/tokens/:id', { params: { id: created.id } });
+      await client.invoke('DELETE /v1/tokens/{id}', { path: { id: created.id } });
       throw thrown;
     }
     const { token: _, ...rest } = created;
@@ -76,14 +76,14 @@ interface RotateOptions {
 
 async function rotate(context: Context, what: string, options: RotateOptions): Promise<void> {
   const { overlap, ttl, out } = options;
-  const json = {
+  const body = {
     ttlMs: ttl === undefined ? undefined : durationMs('--ttl', ttl),
     overlapMs: overlap === undefined ? undefined : overlapMs(overlap),
   };
   const id = idOrName(what);
   // Ctrl-C must not separate the rotation from saving its secret.
   const client = await context.client({ waitForStart: true, uninterruptible: true });
-  const request = () => client.invoke('POST /v1/tokens/:id/rotate', { params: { id }, json });
+  const request = () => client.invoke('POST /v1/tokens/{id}/rotate', { path: { id }, body });
   if (out === undefined) {
     const rotated = await request();
     context.inform(
@@ -171,7 +171,7 @@ async function undoRotation(
   { id, name, overlapEndsAt }: TokenView & { readonly overlapEndsAt: string },
 ): Promise<void> {
   try {
-    await client.invoke('DELETE /v1/tokens/:id', { params: { id }, query: { undo: 1 } });
+    await client.invoke('DELETE /v1/tokens/{id}', { path: { id }, query: { undo: 1 } });
     context.warn([`the token ${name} was not rotated, and its secret is unchanged`]);
   } catch (thrown) {
     const reason = toBzzzError(thrown).message;
@@ -236,7 +236,7 @@ async function list(context: Context): Promise<void> {
 async function revoke(context: Context, what: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const id = idOrName(what);
-  const revoked = await client.invoke('DELETE /v1/tokens/:id', { params: { id } });
+  const revoked = await client.invoke('DELETE /v1/tokens/{id}', { path: { id } });
   const isOldSecret = revoked.replacedBy !== undefined;
   context.result(
     revoked,

@@ -135,7 +135,7 @@ export class LocalNode {
 
   /** Approves the admission of a started host, unless it is a member already. */
   async approve({ peerId: peer }: LocalNode): Promise<void> {
-    await this.client.invoke('POST /v1/roster/approve', { json: { change: 'admit', peer } });
+    await this.client.invoke('POST /v1/roster/approve', { body: { change: 'admit', peer } });
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -298,7 +298,7 @@ export class LocalCluster {
     options: readonly string[] = [],
   ): Promise<LocalNode> {
     const node = this.#add(name, settings);
-    const { invitation } = await founder.client.invoke('POST /v1/invitations', { json: { role } });
+    const { invitation } = await founder.client.invoke('POST /v1/invitations', { body: { role } });
     await node.command(['join', '-', ...options], invitation);
     await node.start();
     return node;

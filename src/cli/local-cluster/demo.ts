@@ -225,16 +225,16 @@ class Demo {
       // An attempt that seemed to fail may have created the key after all.
       const [made] = await client.invoke('GET /v1/keys');
       if (made !== undefined) return made;
-      const json = { ...config, name: attempts++ === 0 ? KEY : `${KEY}-${attempts}` };
-      return client.invoke('POST /v1/keys', { json });
+      const body = { ...config, name: attempts++ === 0 ? KEY : `${KEY}-${attempts}` };
+      return client.invoke('POST /v1/keys', { body });
     });
     this.#keyId = key.keyId;
     return key;
   }
 
   #requestSignature(node: LocalNode, message: Uint8Array): Promise<SignResponse> {
-    const json = { key: this.#keyId, message: Buffer.from(message).toString('hex') };
-    return node.client.invoke('POST /v1/sign', { json });
+    const body = { key: this.#keyId, message: Buffer.from(message).toString('hex') };
+    return node.client.invoke('POST /v1/sign', { body });
   }
 
   #sign(node: LocalNode, message: Uint8Array): Promise<SignResponse> {

@@ -93,8 +93,8 @@ async function startWithoutUsers(cluster: LocalCluster, port: number): Promise<V
   const founder = await cluster.createFounder({ httpListen: `127.0.0.1:${port}` });
   await cluster.join(founder, { node2: 'persistent', node3: 'persistent' });
   await cluster.waitForVoters();
-  const json = { name: 'dev', may: SCOPES };
-  const { token } = await founder.client.invoke('POST /v1/tokens', { json });
+  const body = { name: 'dev', may: SCOPES };
+  const { token } = await founder.client.invoke('POST /v1/tokens', { body });
   return {
     ...clusterVariables(cluster.folder, founder.dir),
     VAULT_ADDR: `http://${parseToken(token).endpoints[0]}`,

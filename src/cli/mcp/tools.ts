@@ -113,7 +113,7 @@ export const TOOLS: readonly Tool[] = [
       network: z.enum(BITCOIN_NETWORKS).optional().describe('Only for taproot and xpub'),
     }),
     call: (client, { key: name, ...query }) =>
-      client.invoke('GET /v1/keys/:name/export', { params: { name }, query }),
+      client.invoke('GET /v1/keys/{name}/export', { path: { name }, query }),
   }),
   tool({
     name: 'verify',
@@ -126,9 +126,9 @@ export const TOOLS: readonly Tool[] = [
       signature: z.string().describe('Signature in hex'),
     }),
     call: (client, { key: name, ...body }) =>
-      client.invoke('POST /v1/keys/:name/verify', {
-        params: { name },
-        json: { ...body, encoding: 'utf8' },
+      client.invoke('POST /v1/keys/{name}/verify', {
+        path: { name },
+        body: { ...body, encoding: 'utf8' },
       }),
   }),
   tool({
@@ -203,7 +203,7 @@ export const TOOLS: readonly Tool[] = [
         ? await newFileArgument(client, body.address, USE_FIND)
         : body.address;
       return client.invoke('POST /v1/records/put', {
-        json: { ...body, address, bytes: text, encoding: 'utf8' },
+        body: { ...body, address, bytes: text, encoding: 'utf8' },
       });
     },
   }),

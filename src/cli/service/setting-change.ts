@@ -39,7 +39,7 @@ export async function changeServiceSetting(
   if (running === undefined) return saved;
   try {
     const client = await context.client({ waitForStart: false });
-    const { value, now, needsRestart } = await client.invoke('POST /v1/config', { json: change });
+    const { value, now, needsRestart } = await client.invoke('POST /v1/config', { body: change });
     return { ...saved, value, now, needsRestart };
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);

@@ -48,7 +48,7 @@ export const whileEnrolling = <T>(
 export async function joinSession(context: Context, token: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const joined = await client.invoke('POST /v1/sessions/join', {
-    json: { token },
+    body: { token },
     timeoutMs: context.callTimeoutMs(0),
   });
   const nameOf = await namesOrIds(context, client);

@@ -67,9 +67,9 @@ export async function* decryptStream(
 ): AsyncGenerator<Uint8Array> {
   try {
     const preamble = await preambleOf(content);
-    const json = { address, preamble: toHex(preamble) };
+    const body = { address, preamble: toHex(preamble) };
     const { key } = await client
-      .invoke('POST /v1/records/unseal', { json })
+      .invoke('POST /v1/records/unseal', { body })
       .catch((thrown: unknown) => explainRefusal(client, preamble, thrown));
     await content.take(preamble.length);
     yield* decrypt(fromHex(key) ?? new Uint8Array(), content);

@@ -25,7 +25,7 @@ export async function findDecryptionKey(
   });
   // The ciphertext selects the key of a decryption, so a false view of it does no harm.
   const key = await (verb === 'encrypt'
-    ? client.invoke('GET /v1/keys/:name', { params: { name } })
+    ? client.invoke('GET /v1/keys/{name}', { path: { name } })
     : client.viewOfKey(name));
   if (isDecryptionSuite(key.suite)) return { key, client };
   throw new BzzzError('NOT_SUPPORTED', `key ${key.name} is a signing key, and cannot ${verb}`, {

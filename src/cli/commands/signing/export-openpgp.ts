@@ -23,7 +23,7 @@ export async function openPgpExport(
   client: ControlClient,
   name: string,
 ): Promise<string> {
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const key = await client.invoke('GET /v1/keys/{name}', { path: { name } });
   if (key.suite !== 'ed25519') {
     throw new BzzzError('NOT_SUPPORTED', `cannot export a ${key.suite} key in OpenPGP format`, {
       why: 'OpenPGP export only supports Ed25519 keys',

@@ -282,7 +282,7 @@ async function verifySignature(
   if (isToolFormat(given)) {
     const { verifyNamed } = await import('./verify-file.ts');
     const client = await context.client(KEY_LOOKUP);
-    const known = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
+    const known = await client.invoke('GET /v1/keys/{name}', { path: { name: key } });
     return verifyNamed(context, known, given, dash, options);
   }
   refuseSshOptions(options);
@@ -292,13 +292,13 @@ async function verifySignature(
   const request =
     octets.length > LIMITS.signMessageBytes
       ? verifyLarge(
-          await client.invoke('GET /v1/keys/:name', { params: { name: key } }),
+          await client.invoke('GET /v1/keys/{name}', { path: { name: key } }),
           octets,
           given,
           options,
         )
-      : client.invoke('POST /v1/keys/:name/verify', {
-          params: { name: key },
+      : client.invoke('POST /v1/keys/{name}/verify', {
+          path: { name: key },
           query: { signature, hash: options.hash, path: options.path },
           octets,
         });

@@ -66,7 +66,7 @@ export async function verifyAddress(
   const read = async () => {
     if (message !== undefined && message.length <= LIMITS.signMessageBytes)
       return client.invoke('POST /v1/results/verify', {
-        json: { address, message: toHex(message) },
+        body: { address, message: toHex(message) },
       });
     const found = await client.invoke('GET /v1/results', { query: { address } });
     if (message !== undefined) requireMessage(Buffer.from(found.messageHash, 'hex'), message);
@@ -87,7 +87,7 @@ export async function verifyAddress(
     );
   }
   const key =
-    name === undefined ? result : await client.invoke('GET /v1/keys/:name', { params: { name } });
+    name === undefined ? result : await client.invoke('GET /v1/keys/{name}', { path: { name } });
   if (key.keyId !== result.keyId)
     return invalid(`the result is from key ${result.key}, not ${name}`);
   const signed = { hash: result.hash, path: result.path ?? 'm' };

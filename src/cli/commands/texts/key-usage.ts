@@ -20,7 +20,7 @@ export type Usage = KeyUsageResponse | { readonly details: readonly Detail[] };
  */
 export async function fetchUsage(client: ControlClient, key: KeyView): Promise<Usage> {
   try {
-    return await client.invoke('GET /v1/keys/:name/usage', { params: { name: key.keyId } });
+    return await client.invoke('GET /v1/keys/{name}/usage', { path: { name: key.keyId } });
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
     if (code === 'INTERRUPTED') throw thrown;

@@ -134,7 +134,7 @@ async function init(
   const status = chosen.list.hash === before.hash ? 'unchanged' : 'installed';
   const asks = options.from !== undefined && !options.yes && context.interactive && !context.json;
   if (asks && status === 'installed') await review(context, client, past.at(-1), chosen.list);
-  const after = await client.invoke('POST /v1/access/init', { json: listRequest(chosen.list) });
+  const after = await client.invoke('POST /v1/access/init', { body: listRequest(chosen.list) });
   // The host may have fetched later changes from the others at once.
   const { base, past: chain } = await survey(deps);
   const { link } = after;

@@ -187,7 +187,7 @@ export async function connectOne(
   const member = { peerId: access.host, name: nameLookup(access.members)(access.host) };
   const decode = listDecoder(access.clusterId as ClusterId);
   const host = listHost(member, decode, client, (json, signal) =>
-    client.until(signal).invoke('POST /v1/access', { json }),
+    client.until(signal).invoke('POST /v1/access', { body: json }),
   );
   const history = { read: async () => [], add: async () => undefined };
   const timeoutMs = context.callTimeoutMs(0);
