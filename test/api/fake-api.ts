@@ -138,7 +138,14 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     warnings: [],
   };
   const cluster = { host: PEER_A, clusterId: 'ab', hosts: [], members: [] };
-  const whoami = { ...cluster, caller: 'owner', user: null, clusterName: 'lab', providers: [] };
+  const whoami = {
+    ...cluster,
+    caller: 'owner',
+    user: null,
+    clusterName: 'lab',
+    hardened: false,
+    providers: [],
+  };
   const noList = { mode: 'none', hash: null, list: null, link: null, serial: 0, quorum: 0 };
   const access = { ...cluster, ...noList, users: [], warnings: [] };
   const pending = {

@@ -17,8 +17,9 @@ import { planCa } from '../../src/ca/key/setup.ts';
 import { mergeLists, nextList } from '../../src/ca/state/revocations.ts';
 import { pemChain } from '../../src/ca/x509/pem.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
+import { stateOf } from '../../src/client/confirmed-key.ts';
 import type { CheckedRoute } from '../../src/client/declarations.ts';
-import { pinName } from '../../src/client/known-names.ts';
+import { acceptKey, hasPublicKey, ownedKeyId, pinName } from '../../src/client/known-names.ts';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
 import { connectCluster } from '../../src/client/node/connect-cluster.ts';
 import { Login } from '../../src/client/node/login.ts';
@@ -544,6 +545,22 @@ describe('a name that gets another key', () => {
     for (const host of hosts) host.serve = () => ({ ...key, keyId: OTHER });
     const ran = await inProcess(['key', 'show', 'k', '--json'], { home, env });
     expect(JSON.parse(ran.stdout).error).toMatchObject({ code: 'CONFLICT' });
+  });
+
+  it('gets the pins of an owned key from its stored state, and reads the states only once', async () => {
+    const { key, env } = await setUp();
+    const open = () => loginFromTokens([env.BZZZ_TOKEN], env, {})!;
+    const owner = { prefix: 'k', user: 'ada', request: 'aa', holders: [], threshold: 2 };
+    const owned = { ...key, name: 'k', owner } as unknown as Parameters<typeof stateOf>[0];
+    await open().remember('key k', stateOf(owned));
+    const login = open();
+    expect([ownedKeyId(login, 'k'), hasPublicKey(login, 'k')]).toEqual([key.keyId, true]);
+    const migrated = login.recall(`id ${key.keyId}`);
+    await acceptKey(login, owned);
+    expect(login.recall(`id ${key.keyId}`)).toBe(`${migrated} verified`);
+    await vi.waitFor(() => expect(open().recall('pins migrated')).toBeDefined());
+    await login.remember('key later', stateOf({ ...owned, name: 'later' }));
+    expect(ownedKeyId(open(), 'later')).toBeUndefined();
   });
 
   it('costs a list no read for an unknown name, and still fails the next command', async () => {
