@@ -8,7 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { temporaryCluster } from '../../base/home-shell.ts';
 import { isStdin, sourceName } from '../../base/pipes-shell.ts';
 import { readPassphraseBytes } from '../../mpc/keys/keyfile.ts';
-import { passphraseCandidates } from '../../mpc/keys/passphrase.ts';
+import { passphraseCandidates } from '../../mpc/legacy/passphrases.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
 import { reveal, Secret } from '../../threshold/secret.ts';
 import type { SuiteName } from '../../threshold/suite-names.ts';

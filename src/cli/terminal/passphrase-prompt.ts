@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { passphraseCandidates } from '../../mpc/keys/passphrase.ts';
+import { passphraseCandidates } from '../../mpc/legacy/passphrases.ts';
 import type { Context } from './context.ts';
 import { visible } from './text.ts';
 

@@ -16,8 +16,9 @@ import { BzzzError } from '../../base/errors.ts';
 import { RESTORE_COMMANDS } from '../../base/hints.ts';
 import type { Random } from '../../base/ports.ts';
 import { readSecret } from '../../base/secret-file-shell.ts';
+import { passphraseCandidates } from '../legacy/passphrases.ts';
 import type { KdfParameters } from './kdf.ts';
-import { passphraseCandidates } from './passphrase.ts';
+import { passphraseOf } from './passphrase.ts';
 import { KEY_BYTES, wipe } from './sharefile.ts';
 
 /** Maximum size of a passphrase file. */
@@ -37,9 +38,9 @@ export interface KeySource {
   readonly derived?: DerivedKek[];
   /**
    * Reads the secret. The caller wipes the result.
-   * @param create whether to create a missing key file. Pass true only if nothing is encrypted yet.
-   * @returns candidate encodings of the secret (see passphrase.ts). Existing shares may be
-   * encrypted under any of them. New shares use the first.
+   * @param create whether the secret is for new data. It creates a missing key file, so pass true
+   * only if nothing is encrypted yet.
+   * @returns one secret for new data, and otherwise all under which existing data may be encrypted.
    * @throws KEYSTORE_LOCKED if the file is missing or unusable; LOOSE_PERMISSIONS; DISK_FAILED.
    */
   read(create: boolean): Promise<readonly Uint8Array[]>;
@@ -70,18 +71,29 @@ export async function readPassphraseBytes(path: string): Promise<Uint8Array> {
   const candidates = passphraseCandidates(bytes);
   wipe(...candidates);
   if (candidates.length > 0) return bytes;
-  throw new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} is empty`, {
+  throw emptyPassphrase(path);
+}
+
+const emptyPassphrase = (path: string): BzzzError =>
+  new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} is empty`, {
     why: 'the file must contain the passphrase and nothing else',
     hint: 'check that the path points to the passphrase file',
   });
-}
 
 /** A KEK source backed by a passphrase file. */
 export const passphraseFile = (path: string): KeySource => ({
   kind: 'passphrase',
   path,
-  read: () => readPassphrase(path),
+  read: async (create) => (create ? [await readNewPassphrase(path)] : readPassphrase(path)),
 });
+
+async function readNewPassphrase(path: string): Promise<Uint8Array> {
+  const bytes = await readPassphraseBytes(path);
+  const passphrase = passphraseOf(bytes);
+  wipe(bytes);
+  if (passphrase.length > 0) return passphrase;
+  throw emptyPassphrase(path);
+}
 
 /** A KEK source backed by a key file: 32 random bytes with mode 0600, created at first startup. */
 export function keyFile(path: string, random: Random): KeySource {

@@ -1,11 +1,37 @@
 /** Tests how the candidate passphrases are derived from the bytes of a passphrase file. */
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { passphraseCandidates } from '../../../src/mpc/keys/passphrase.ts';
+import { passphraseFile } from '../../../src/mpc/keys/keyfile.ts';
+import { passphraseCandidates } from '../../../src/mpc/legacy/passphrases.ts';
 
 const candidates = (...bytes: Uint8Array[]) =>
   passphraseCandidates(new Uint8Array(Buffer.concat(bytes))).map((form) => [...form]);
 const words = [...utf8Bytes('word')];
+
+describe('new data', () => {
+  async function read(content: string | Uint8Array): Promise<number[][]> {
+    using dir = mkdtempDisposableSync(join(tmpdir(), 'bzzz-passphrase-'));
+    const path = join(dir.path, 'passphrase');
+    writeFileSync(path, content, { mode: 0o600 });
+    return (await passphraseFile(path).read(true)).map((one) => [...one]);
+  }
+
+  it('has one passphrase, however the text was saved', async () => {
+    for (const file of ['word', '\ufeff word \r\n\r\n', Buffer.from('\ufeffword\r\n', 'utf16le')])
+      expect(await read(file)).toEqual([words]);
+  });
+
+  it('uses every byte of a file that is not text', async () => {
+    expect(await read(Uint8Array.of(0x20, 0xe9, 0x20))).toEqual([[0x20, 0xe9, 0x20]]);
+  });
+
+  it('is not encrypted under white space', async () => {
+    await expect(read('  \n')).rejects.toThrow('is empty');
+  });
+});
 
 describe('passphraseCandidates', () => {
   it('returns plain text without one trailing line ending', () => {
@@ -49,6 +75,10 @@ describe('passphraseCandidates', () => {
     }
     expect(candidates(Uint8Array.of(0xe9))).toEqual([[0xe9], [...utf8Bytes('\u00e9')]]);
     expect(candidates(utf8Bytes('\ufeff'))).toEqual([[0xef, 0xbb, 0xbf]]);
+  });
+
+  it('also returns the text of UTF-16 without a byte order mark', () => {
+    expect(candidates(Buffer.from('word\r\n', 'utf16le'))).toContainEqual(words);
   });
 
   it('returns nothing for an empty file', () => {
