@@ -31,7 +31,7 @@ export function fileText(bytes: Uint8Array, name: string, code: ErrorCode = 'BAD
   const text = decodeText(bytes);
   if (text !== undefined) return text;
   throw new BzzzError(code, `${name} is not UTF-8 text`, {
-    why: 'bzzz reads UTF-8, and UTF-16 with a byte order mark',
+    why: 'it has invalid bytes or a NUL character; UTF-16 needs a byte order mark',
     hint: 'save it as UTF-8, or convert it with `iconv -f ENCODING -t UTF-8`',
   });
 }

@@ -18,7 +18,7 @@ export function jsonProblem(thrown: unknown): string {
     return `line ${line}, column ${column}: ${problem.replace(/^./, (first) => first.toLowerCase())}`;
   return message === 'Unexpected end of JSON input'
     ? 'unexpected end of input'
-    : 'expected a value; look for a trailing comma, a comment, or text without double quotes';
+    : 'expected a value; look for a trailing comma, a comment, a code fence, NaN or other text without double quotes';
 }
 
 /**

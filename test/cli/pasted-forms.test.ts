@@ -22,6 +22,7 @@ import { parseInvitation } from '../../src/roster/invitation.ts';
 import { admin, CLUSTER, firstList, signedBy } from '../access/support.ts';
 import { ada } from '../roster/support.ts';
 import { quietLogger, testRandom } from '../support/world.ts';
+import { inProcess } from './harness.ts';
 import { invitationTo } from './invitation.ts';
 
 const wrap = (text: string, width: number, end: string): string =>
@@ -109,6 +110,19 @@ it('joins a wrapped value that a checksum or a signature verifies', () => {
   );
 });
 
+it.each([['join'], ['session', 'join']])(
+  '%s does not quote a value that a shell has split',
+  async (...command) => {
+    const dir = mkdtempDisposableSync(join(tmpdir(), 'bzzz-split-'));
+    onTestFinished(() => dir.remove());
+    const value = command.length === 1 ? invitation : joinToken;
+    const words = wrap(value, 60, ' ').split(' ');
+    const { code, stderr } = await inProcess([...command, ...words], { home: dir.path });
+    expect([code, stderr]).toEqual([2, expect.stringContaining('in quotes')]);
+    for (const word of words.slice(0, 2)) expect(stderr).not.toContain(word);
+  },
+);
+
 it('does not take a damaged line for the rest of the one before it', async () => {
   expect(() => readSshKey(`${sshKey} ada\n${sshKey.slice(2, 60)}`)).toThrow('line 2');
   expect(() => parseRecoveryList(`${formatRecoveryLine('attic', attic)}\nshed`)).toThrow('line 2');
@@ -132,9 +146,9 @@ it.each([' # see wiki:80', '\ncellar:4750'])("does not add %j to a token's addre
   expect(readTokens(token + rest)).rejects.toThrow('complete API token'),
 );
 
-it.each(['host\u202e21\u202c', 'host\u200f2\u200f1'])(
-  'refuses a reordered host name (%#)',
+it.each(['host\u202e21\u202c', 'host\u200f2\u200f1', '\x1b[1mhost'])(
+  'refuses a host name that differs from the one on the screen (%#)',
   (name) => {
-    expect(() => parseRecoveryList(formatRecoveryLine(name, attic))).toThrow('invalid host name');
+    expect(() => parseRecoveryList(formatRecoveryLine(name, attic))).toThrow('invisible character');
   },
 );

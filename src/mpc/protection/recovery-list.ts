@@ -58,6 +58,8 @@ export function parseRecoveryList(text: string, source = 'recovery list'): Recov
     const where = `${source}, line ${i + 1}`;
     if (/AGE-SECRET-KEY-/i.test(content)) throw invalid(where, 'this is a private key');
     const fields = content.split(/\s+/);
+    if (/\p{C}/u.test(fields.join('')))
+      throw invalid(where, 'the line has an invisible character, such as a color code');
     if (fields.filter((field) => field.startsWith(`${PASS_KEY_PREFIX}1`)).length > 1)
       throw invalid(where, 'two lines are joined; insert a line break before the second host');
     if (fields.length !== 3) throw invalid(where, `expected 3 fields, but found ${fields.length}`);

@@ -85,7 +85,8 @@ describe('a recovery list', () => {
   it.each([
     ['expected 3 fields', `cellar ${other.recipient}`],
     ['this is a private key', vector.identity],
-    ['invalid host name', formatRecoveryLine('\u001b[2J', other)],
+    ['the line has an invisible character', formatRecoveryLine('\u001b[2J', other)],
+    ['invalid host name', formatRecoveryLine('x'.repeat(300), other)],
     ['two lines are joined', attic + cellar()],
     ['attic and cellar have the same', cellar({ recipient: key.recipient })],
     ['attic and cellar have the same', cellar({ passKey: key.passKey })],
