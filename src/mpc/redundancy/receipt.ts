@@ -66,7 +66,7 @@ export const claimCodec: MessageCodec<Claim> = {
 
 const receiptSchema = wireObject({
   keyId: field.hash<KeyId>(),
-  /** Stays encoded, so that the proof also covers the fields that later releases add. */
+  /** Stays encoded, so that the proof also covers fields that this host does not know. */
   claim: field.bytesUpTo(CLAIM_BYTES) as z.ZodType<Uint8Array>,
   proof: (field.bytesUpTo(128) as z.ZodType<Uint8Array>).nullable(),
 });
