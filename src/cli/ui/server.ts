@@ -6,7 +6,7 @@
  */
 
 import { randomBytes, timingSafeEqual } from 'node:crypto';
-import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { parseAuthorization } from '../../auth/listener/authorization.ts';
@@ -16,16 +16,18 @@ import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../base/token-text.ts';
+import type { HostRequest } from '../../client/host.ts';
 import { LOGIN_HEADER } from '../../client/local-approvals.ts';
-import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import { dial } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
+import { HttpHost } from '../../client/node/http-host.ts';
 import type { Login } from '../../client/node/login.ts';
 import { readBody } from '../../frontends/http/body.ts';
 import { errorHeaders } from '../../frontends/http/envelopes.ts';
 import { PAGE_PATHS, pageFile } from '../../frontends/http/page-files.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { userHeaders } from '../terminal/identity.ts';
+import { LocalDaemon } from '../terminal/local-daemon.ts';
 import { serveApprovals } from './approvals.ts';
 
 export interface UiServer {
@@ -124,8 +126,10 @@ export async function serveUi(
       authorization !== undefined &&
       isSame(parseAuthorization(authorization), bearerOf(own))
     ) {
-      if ('hosts' in upstream) await serveUser(incoming, outgoing, upstream);
-      else await forward(incoming, outgoing, upstream);
+      const closed = new AbortController();
+      outgoing.once('close', () => closed.abort());
+      if ('hosts' in upstream) await serveUser(incoming, outgoing, upstream, closed.signal);
+      else await forward(incoming, outgoing, upstream, closed.signal);
     } else throw new BzzzError('NO_TOKEN', 'open the most recent link printed by `bzzz ui`');
   }
 
@@ -174,12 +178,12 @@ async function readCode(incoming: IncomingMessage): Promise<string> {
   return text;
 }
 
-function copyHead(response: IncomingMessage, outgoing: ServerResponse): void {
+function copyResponse(response: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   for (const name of RESPONSE_HEADERS) {
     const value = response.headers[name];
     if (value !== undefined) outgoing.setHeader(name, value);
   }
-  outgoing.writeHead(response.statusCode ?? 502);
+  return pipeline(response, outgoing.writeHead(response.statusCode ?? 502));
 }
 
 /**
@@ -190,13 +194,12 @@ async function serveUser(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   { login, client, hosts }: UserUpstream,
+  signal: AbortSignal,
 ): Promise<void> {
   const { method, url: path = '', headers } = incoming;
-  const closed = new AbortController();
-  outgoing.once('close', () => closed.abort());
   if (path.startsWith('/local/')) {
     const reason = new TextDecoder().decode(await readBody(incoming, LIMITS.controlBodyBytes));
-    const clients = (await hosts()).map((host) => host.until(closed.signal));
+    const clients = (await hosts()).map((host) => host.until(signal));
     const result = await serveApprovals(login, clients, `${method} ${path}`, reason);
     outgoing.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' });
     return void outgoing.end(JSON.stringify(result));
@@ -209,9 +212,7 @@ async function serveUser(
   }
   const after = headers['last-event-id'];
   const resume = typeof after === 'string' ? { 'last-event-id': after } : {};
-  const response = await client.until(closed.signal).open('GET', path, {}, resume);
-  copyHead(response, outgoing);
-  await pipeline(response, outgoing);
+  await copyResponse(await client.until(signal).open('GET', path, {}, resume), outgoing);
 }
 
 /**
@@ -219,14 +220,15 @@ async function serveUser(
  *
  * To prevent request smuggling, none of the client's framing reaches the daemon: the body is read
  * first and sent with its actual length, on a connection that carries no other request.
- * @throws UNAUTHORISED, TOO_LARGE, BUSY, INTERRUPTED.
+ * @throws UNAUTHORISED, TOO_LARGE, BUSY, DAEMON_UNREACHABLE.
  */
 async function forward(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   upstream: Upstream,
+  signal: AbortSignal,
 ): Promise<void> {
-  const { method, url: path, headers: given } = incoming;
+  const { method, url: path = '', headers: given } = incoming;
   if (typeof upstream !== 'function' && !REMOTE_REQUEST.test(`${method} ${path}`)) {
     throw new BzzzError(
       'UNAUTHORISED',
@@ -234,35 +236,25 @@ async function forward(
     );
   }
   const body = await readBody(incoming, LIMITS.controlBodyBytes);
-  const socketPath = typeof upstream === 'function' ? await upstream() : undefined;
-  const remote = typeof upstream === 'function' ? undefined : await dial(upstream);
-  if (outgoing.destroyed) return void remote?.socket.destroy();
-  const route = remote ? { createConnection: () => remote.socket } : { socketPath, agent: false };
+  const isLocal = typeof upstream === 'function';
+  const host = isLocal
+    ? new LocalDaemon({ socketPath: async () => ({ path: await upstream(), access: 'owner' }) })
+    : new HttpHost(upstream, { dial, isUnpooled: true });
   const headers = {
-    host: remote?.hostHeader ?? 'bzzz',
-    ...(remote?.bearer && { authorization: `Bearer ${remote.bearer}` }),
     ...(!TOKENS_REQUEST.test(`${method} ${path}`) && {
       'x-bzzz-may': OPERATE_REQUEST.test(`${method} ${path}`) ? 'operate' : SCOPES,
     }),
-    ...(remote ? {} : userHeaders(process.env)),
-    'content-length': body.length,
+    ...(isLocal && userHeaders(process.env)),
     ...(given['content-type'] && { 'content-type': given['content-type'] }),
-    ...(given['last-event-id'] && { 'last-event-id': given['last-event-id'] }),
+    ...(given['last-event-id'] && { 'last-event-id': String(given['last-event-id']) }),
   };
-  await new Promise<void>((done, fail) => {
-    const forwarded = request({ ...route, method, path, headers }, (response) => {
-      copyHead(response, outgoing);
-      response.pipe(outgoing);
-      response.once('error', () => outgoing.destroy());
-      response.once('end', done);
-    });
-    forwarded.on('error', (cause) => {
-      if (outgoing.destroyed) return done();
-      if (socketPath === undefined) return fail(toBzzzError(cause, 'DAEMON_UNREACHABLE'));
-      const failed = { socket: socketPath, sent: !isConnectError(cause), cause };
-      void busyError(failed).then((busy) => fail(busy ?? cause));
-    });
-    outgoing.once('close', () => forwarded.destroy());
-    forwarded.end(body);
+  const { message } = await host.send({
+    method: method as HostRequest['method'],
+    path,
+    headers,
+    body,
+    signal,
+    isRepeatable: method === 'GET',
   });
+  await copyResponse(message, outgoing);
 }

@@ -20,7 +20,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { RAISE_FILE_LIMIT } from '../../base/hints.ts';
-import { isError } from '../../base/is-error.ts';
 
 /**
  * The delay before probing the socket. An exiting daemon closes its connections just before its
@@ -36,10 +35,6 @@ export interface FailedRequest {
   readonly dataDir?: string | undefined;
   readonly cause: unknown;
 }
-
-/** Whether a request failed before its connection was established. */
-export const isConnectError = (thrown: unknown): boolean =>
-  isError(thrown) && 'syscall' in thrown && thrown.syscall === 'connect';
 
 /** Whether the error shows that a daemon is running but could not serve the request. */
 export const isBusyOrStarting = ({ code, details }: BzzzError): boolean =>
