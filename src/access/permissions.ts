@@ -24,7 +24,7 @@ export type Grantee = 'user' | 'token';
 
 /**
  * The forms of a permission, and who can have each. All hosts must agree on those of users, because
- * a list with any other is invalid. A user is valid on every host, and so must not get `approve` or
+ * a list with any other is invalid. A user is valid on every host, and so must not get
  * `replace`, with which one person could consent for every holder of a key.
  */
 const FORMS: ReadonlyMap<string, Grantee | 'both'> = new Map([
@@ -38,7 +38,6 @@ const FORMS: ReadonlyMap<string, Grantee | 'both'> = new Map([
   ['decrypt:*', 'token'],
   ['decrypt:KEY', 'both'],
   ['decrypt:KEY/LABEL', 'user'],
-  ['approve', 'token'],
   ['approve:KEY', 'user'],
   ['revoke:KEY', 'user'],
   ['keys:PREFIX', 'user'],

@@ -54,11 +54,12 @@ export function resolvePermission(
   const { scope } = typed;
   if (scope === 'sign' || scope === 'decrypt') return { scope, key: null, name: '' };
   if (scope === 'write') return { scope, address: null };
-  return scope === 'keys' || scope === 'revoke' || scope === 'unseal' ? undefined : { scope };
+  return scope === 'keys' || scope === 'approve' || scope === 'revoke' || scope === 'unseal' ? undefined : { scope };
 }
 
 function whyInvalid(text: string): string {
   if (text === 'owner') return 'owner operations can only be run locally on the host';
+  if (text === 'approve') return 'only users approve requests, with the permission approve:KEY';
   if (parsePermission(text, 'user')) return 'only a user can have this permission';
   return `the scope must be ${permissionSyntax('token')}`;
 }

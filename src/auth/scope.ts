@@ -7,7 +7,7 @@
  * docs/reference/access-list.md has the table of permissions. No permission gives the scope `owner`.
  * `open` needs no token, and `authenticated` any token. The daemon's group lacks `replace`.
  *
- * A user's grant comes from the access list (user-rights.ts). It never has `approve`, `replace` or
+ * A user's grant comes from the access list (user-rights.ts). It never has `replace` or
  * `owner`, because a user is valid on all hosts and could consent for each of them.
  * @module
  */
@@ -41,7 +41,6 @@ export type Scope =
   | 'revoke'
   | 'decrypt'
   | 'write'
-  | 'approve'
   | 'replace'
   | 'operate'
   | 'owner';
@@ -54,7 +53,7 @@ interface PathPermission {
 
 /** A permission of a token or user, with its key or path resolved (permissions.ts). */
 export type Permission =
-  | { readonly scope: 'read' | 'approve' | 'replace' | 'operate' | 'audit' }
+  | { readonly scope: 'read' | 'replace' | 'operate' | 'audit' }
   | (KeyPermission & { readonly name: string })
   | PathPermission;
 
@@ -122,11 +121,9 @@ const hasKey = ({ may }: LoggedInUser, keyId: string): boolean =>
 const revokeScope = ({ login }: Rights): 'sign' | 'revoke' =>
   login === undefined ? 'sign' : 'revoke';
 
-/** `read:PATH` and `approve:KEY` do not give the scopes `read` and `approve`, which have no target. */
+/** `read:PATH` does not give the scope `read`, which has no target. */
 const givenScope = (one: Permission): string | undefined =>
-  ('address' in one && one.scope === 'read') || ('key' in one && one.scope === 'approve')
-    ? undefined
-    : one.scope;
+  'address' in one && one.scope === 'read' ? undefined : one.scope;
 
 /** Whether a token has the scope for at least one key or address. */
 export function allows(grant: TokenGrant, needed: Scope): boolean {
@@ -156,7 +153,7 @@ export function checkScope(needed: Scope, grant: Grant, what: string, narrower?:
     throw missingPermission(grant, what, 'sign', SOME_KEY);
   if (grant.login === undefined)
     throw missingPermission(grant, what, needed, needed === 'decrypt' ? SOME_KEY : undefined);
-  if (needed === 'approve' || needed === 'replace') {
+  if (needed === 'replace') {
     throw new BzzzError('UNAUTHORISED', `${what} is not available to users`, {
       why: 'it acts for one host, and a user could otherwise consent for all of them',
       hint: `run the command on the host, or with a host token that has the scope ${needed}`,

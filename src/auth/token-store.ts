@@ -1,6 +1,6 @@
 /**
  * Stores the bearer tokens that this host has issued. A token is valid on this host only. If tokens
- * were valid across the cluster, one host could use them to approve signatures on behalf of the
+ * were valid across the cluster, one host could use them to act on behalf of the
  * others. Only the hash of each secret is stored.
  *
  * | key | value |
@@ -97,7 +97,7 @@ interface TokenEntry {
 }
 
 const permission = z.discriminatedUnion('scope', [
-  z.strictObject({ scope: z.enum(['read', 'approve', 'replace', 'operate']) }),
+  z.strictObject({ scope: z.enum(['read', 'replace', 'operate']) }),
   z.strictObject({
     scope: z.enum(['sign', 'decrypt']),
     key: field.hash<KeyId>().nullable(),

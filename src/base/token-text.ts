@@ -82,7 +82,7 @@ export const idOfBearer = (bearer: string): string => bearer.slice(0, bearer.ind
  */
 export const QUEUED_BY_HEADER = 'x-bzzz-queued-by';
 
-/** A request header that reduces a local client's rights to some scopes, such as `read,approve`. */
+/** A request header that reduces a local client's rights to some scopes, such as `read,replace`. */
 export const RESTRICT_HEADER = 'x-bzzz-may';
 
 /** Request headers in which a client names its Unix user and its program, for the audit log. */

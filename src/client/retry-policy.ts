@@ -4,7 +4,7 @@
  *
  * | error                                                             | action               |
  * | ----------------------------------------------------------------- | -------------------- |
- * | an operator has denied the request                                | throw to the caller  |
+ * | an approver has denied the request                                | throw to the caller  |
  * | the host is unavailable: no connection, `DRAINING`, `BUSY`, ...   | try the next host    |
  * | it reaches too few peers: `TIMEOUT`, `SESSION_EXPIRED`, ...       | try the next host    |
  * | the key's policy does not accept requests from this host          | try the next host    |
@@ -77,10 +77,7 @@ const isRequesterRejected = ({ code, details }: BzzzError): boolean =>
 export const lacksKey = (error: BzzzError): boolean =>
   isRequesterRejected(error) || error.code === 'NOT_FOUND';
 
-/**
- * A request that one operator has denied can still time out. The next host may be that operator's,
- * and would count as an approval because it is the requester.
- */
+/** A denial is final. On the next host, the request would ask the approvers again. */
 const isDenied = ({ details: { decisions } }: BzzzError): boolean =>
   Array.isArray(decisions) && decisions.some((one) => one?.state === 'denied');
 
@@ -117,7 +114,7 @@ export function chooseWriteError(last: BzzzError, attempts: readonly BzzzError[]
   return attempts.findLast(isOutcomeUnknown) ?? last;
 }
 
-/** Whether too few hosts were connected to start a session, and no operator is deciding on it. */
+/** Whether too few hosts were connected to start a session, and no operator is deciding on a change. */
 const isShortage = ({ code, details }: BzzzError): boolean =>
   (code === 'INSUFFICIENT_PARTIES' || code === 'INSUFFICIENT_PERSISTENT_PARTIES') &&
   !details.waitingFor?.length;
@@ -242,10 +239,10 @@ const BEFORE_HOLDERS: readonly ErrorCode[] = [
 
 /**
  * Whether a host failed before it asked the holders. With API tokens their verdict is final: the
- * next host would wait for them again, and its own request would count as its operator's approval.
+ * next host would wait for them again.
  */
 export function failedBeforeHolders({ code, details }: BzzzError): boolean {
-  // A connection can also break while the request waits for approval.
+  // A connection can also break while the request waits for the holders.
   if (code === 'DAEMON_UNREACHABLE') return details.sent === false;
   return (
     BEFORE_HOLDERS.includes(code) && details.waitingFor === undefined && details.rule !== 'retired'

@@ -16,7 +16,7 @@ import type { Signature, SignOptions } from './types.ts';
 
 const CACHE_ENTRIES = 10_000;
 /**
- * The client's timeout if the caller gives none. It is this long because operators can take a day
+ * The client's timeout if the caller gives none. It is this long because approvers can take a day
  * to approve a request. The daemon applies its own default timeout, which is shorter.
  */
 const MAX_TIMEOUT_MS = 24 * 3_600_000;

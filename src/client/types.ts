@@ -56,7 +56,7 @@ export interface SignOptions extends CallOptions {
    */
   readonly share?: string;
   /**
-   * A note for the operators and programs that approve the request: one line of at most 256 bytes.
+   * A note for the users and programs that approve the request: one line of at most 256 bytes.
    * It is not signed.
    */
   readonly meta?: string | undefined;

@@ -61,7 +61,7 @@ it('requires decrypt:KEY for the named key', async () => {
   const decrypt = (may: string) => call(may, 'POST /v1/decrypt', { key, ciphertext, label });
   expect(await decrypt('decrypt:release')).toMatchObject({ plaintext, key });
   expect(await decrypt('decrypt:*')).toMatchObject({ plaintext, key });
-  for (const may of ['read,sign,write,approve,operate', 'sign,sign:release,decrypt:files']) {
+  for (const may of ['read,sign,write,replace,operate', 'sign,sign:release,decrypt:files']) {
     await expect(decrypt(may)).rejects.toMatchObject(unauthorized);
   }
   await expect(decrypt('decrypt')).rejects.toMatchObject({ code: 'BAD_USAGE' });

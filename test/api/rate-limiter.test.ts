@@ -86,7 +86,7 @@ it('the web UI has its own rate limits, although it acts as the owner', async ()
     senders.push(currentSender());
     return status;
   });
-  const lowered = { 'x-bzzz-may': 'read,approve' };
+  const lowered = { 'x-bzzz-may': 'read,replace' };
   await harness.call('GET', '/v1/status');
   await harness.call('GET', '/v1/status', undefined, lowered);
   expect(senders).toEqual(['owner', 'page of owner']);

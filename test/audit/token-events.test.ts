@@ -19,7 +19,7 @@ let reader: string;
 let signer: string;
 beforeAll(async () => {
   h = await NetworkHarness.start();
-  reader = await h.token('reader', [{ scope: 'read' }, { scope: 'approve' }]);
+  reader = await h.token('reader', [{ scope: 'read' }, { scope: 'replace' }]);
   const key = '0'.repeat(64) as KeyId;
   signer = await h.token('signer', [{ scope: 'sign', key, name: 'other' }]);
 });

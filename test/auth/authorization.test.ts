@@ -14,7 +14,7 @@ import { NetworkHarness } from './harness.ts';
 
 const KEY = 'cd'.repeat(32) as KeyId;
 const EVERYTHING: readonly Permission[] = [
-  ...(['read', 'approve', 'replace', 'operate'] as const).map((scope) => ({ scope })),
+  ...(['read', 'replace', 'operate'] as const).map((scope) => ({ scope })),
   { scope: 'sign', key: null, name: '' },
   { scope: 'write', address: null },
 ];

@@ -81,7 +81,6 @@ it.each([
 it.each([
   ['read:docs/', 'read'],
   ['write', 'read'],
-  ['approve:tls', 'approve'],
   ['audit', 'operate'],
 ] as const)("a user's %s does not give the scope %s", (permission, scope) => {
   const grant = { ...bob(permission), actor: 'bob', ended: new AbortController().signal };

@@ -152,7 +152,7 @@ describe('on every route', () => {
   });
 
   it('no user can act for a host', async () => {
-    const isHostScope = (scope: string) => ['owner', 'replace', 'approve'].includes(scope);
+    const isHostScope = (scope: string) => ['owner', 'replace'].includes(scope);
     expect(await admitted('everything', isHostScope)).toEqual([]);
   });
 

@@ -52,7 +52,6 @@ const LANES = 8;
 
 const EVERY_PERMISSION: readonly Permission[] = [
   { scope: 'operate' },
-  { scope: 'approve' },
   { scope: 'sign', key: null, name: '*' },
   { scope: 'write', address: null },
 ];

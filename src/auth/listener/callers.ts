@@ -49,7 +49,7 @@ export interface NetworkCallers extends Pick<ListenerDeps, 'caSites'> {
   readonly hostsDigest?: (() => string | undefined) | undefined;
 }
 
-const PLAIN_SCOPES = ['read', 'approve', 'replace', 'operate'] as const;
+const PLAIN_SCOPES = ['read', 'replace', 'operate'] as const;
 
 type PlainScope = (typeof PLAIN_SCOPES)[number];
 

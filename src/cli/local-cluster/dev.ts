@@ -21,7 +21,7 @@ import {
 import { startHardened } from './hardened.ts';
 import { checkPort } from './ports.ts';
 
-const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'approve', 'replace'];
+const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'replace'];
 
 interface DevOptions {
   /** The port of the first host's API, or 0 for a free one. */

@@ -112,12 +112,11 @@ const TOPICS: Readonly<Record<string, Topic>> = {
     ],
   },
   compatibility: {
-    summary: 'Host backups and other older ways',
+    summary: 'Existing host backups',
     groups: only('Compatibility'),
     notes: [
-      'These older ways remain supported, but a new cluster does not need them:',
-      '  Host backups        Prefer `bzzz snapshot save`',
-      'See docs/compatibility.md.',
+      'Existing host backups still restore. To back up a cluster, use `bzzz snapshot save`.',
+      'See docs/how-to/back-up.md.',
     ],
   },
 };

@@ -228,7 +228,7 @@ export class RemoteAgent {
 
   /**
    * A holder waits for a running session of an identical request before it starts its own. Approvals
-   * apply to one requesting host, so operators are asked again if the first session fails.
+   * apply to one requesting host, so approvers are asked again if the first session fails.
    */
   async #sign({ key, message, timeoutMs }: SignDecision, signal: AbortSignal): Promise<string> {
     const hosts = this.#hosts.filter((host) =>

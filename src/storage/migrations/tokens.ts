@@ -1,5 +1,6 @@
 /**
- * Format 6: active host tokens share one table, and `decrypt:*` has a null key, like `sign`.
+ * Format 6: active host tokens share one table, and `decrypt:*` has a null key, like `sign`. The scope
+ * `approve` is dropped, because no operation accepts it.
  * @module
  */
 import { z } from 'zod';
@@ -21,23 +22,25 @@ export async function migrateTokens(root: KeyValue): Promise<void> {
   }
   for (const table of [tokens, root.sub('suspended-tokens')]) {
     for await (const [id, bytes] of table.entries()) {
-      const token = withNullKey(bytes);
+      const token = migrated(bytes);
       if (token) await table.put(id, token);
     }
   }
   const rotated = root.sub('rotated-tokens');
   for await (const [id, bytes] of rotated.entries()) {
     const row = readRow(rotatedSchema, bytes);
-    const token = row && withNullKey(row.token);
+    const token = row && migrated(row.token);
     if (token) await rotated.put(id, encode({ ...row, token }));
   }
 }
 
 /** @returns undefined if the token needs no change. */
-function withNullKey(bytes: Uint8Array): Uint8Array | undefined {
+function migrated(bytes: Uint8Array): Uint8Array | undefined {
   const token = readRow(tokenSchema, bytes);
-  const every = token?.may.filter(({ scope, key }) => scope === 'decrypt' && key === EVERY_KEY);
-  if (!every?.length) return undefined;
+  if (token === undefined) return undefined;
+  const every = token.may.filter(({ scope, key }) => scope === 'decrypt' && key === EVERY_KEY);
+  const may = token.may.filter(({ scope }) => scope !== 'approve');
+  if (every.length === 0 && may.length === token.may.length) return undefined;
   for (const permission of every) permission.key = null;
-  return encode(token);
+  return encode({ ...token, may });
 }
