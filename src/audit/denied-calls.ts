@@ -8,12 +8,6 @@ import type { AuditPage, AuditQuery } from './schemas.ts';
 const MAX_PER_USER = 200;
 
 /**
- * A signature that an operator denied is not counted, because the caller was allowed to request it.
- */
-const isOperatorDenial = ({ details }: AuditPage['rows'][number]): boolean =>
-  details?.rule === 'approval';
-
-/**
  * Counts the refused calls of this host's users since an ISO 8601 time.
  * @throws DISK_FAILED.
  */
@@ -26,5 +20,5 @@ export async function deniedCalls(
       reader.page({ actor, outcome: 'refused', since, limit: MAX_PER_USER }),
     ),
   );
-  return pages.flatMap(({ rows }) => rows.filter((row) => !isOperatorDenial(row))).length;
+  return pages.flatMap(({ rows }) => rows).length;
 }

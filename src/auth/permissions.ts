@@ -54,7 +54,9 @@ export function resolvePermission(
   const { scope } = typed;
   if (scope === 'sign' || scope === 'decrypt') return { scope, key: null, name: '' };
   if (scope === 'write') return { scope, address: null };
-  return scope === 'keys' || scope === 'approve' || scope === 'revoke' || scope === 'unseal' ? undefined : { scope };
+  return scope === 'keys' || scope === 'approve' || scope === 'revoke' || scope === 'unseal'
+    ? undefined
+    : { scope };
 }
 
 function whyInvalid(text: string): string {

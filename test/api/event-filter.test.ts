@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { type EventQuery, eventFilter } from '../../src/api/operations/event-filter.ts';
 
 const approval = {
-  kind: 'session.approval',
+  kind: 'session.progress',
   data: { sessionId: 'abcd', state: 'waiting', requester: 'x' },
 };
 const completed = { kind: 'session.completed', data: { sessionId: 'cdef', author: 'shelf' } };

@@ -1,5 +1,3 @@
-/** Every HTTP route, with its responses, scopes and errors. */
-import { userInfo } from 'node:os';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { ROUTES } from '../../src/api/routes.ts';
@@ -470,8 +468,7 @@ describe('translating requests for the node', () => {
     await h.call('POST', '/v1/sign?key=release&fresh=1&timeoutMs=7', bytes);
     await h.call('POST', '/v1/sign', { key: 'release', message: 'hé', encoding: 'utf8' });
     const requestedBy = 'owner';
-    const users = expect.arrayContaining([userInfo().username]);
-    const caller = { requestedBy, users, operationId: expect.stringMatching(/^[0-9a-f]{32}$/) };
+    const caller = { requestedBy, operationId: expect.stringMatching(/^[0-9a-f]{32}$/) };
     expect(h.node.calls).toEqual([
       ['sign', { key: 'release', message: bytes, fresh: false, ...caller }],
       ['sign', { key: 'release', message: bytes, fresh: true, ...caller, timeoutMs: 5 }],

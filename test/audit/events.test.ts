@@ -236,9 +236,6 @@ describe('the recorder', () => {
     events.emit('election.equivocation', { voter: BOB, votes: [] });
     events.emit('session.refused', { sessionId: 'aa', code: 'REFUSED_BY_POLICY', message: 'no' });
     expect(recorder.violations.of(BOB)).toMatchObject({ shares: 1, votes: 1, requests: 1 });
-    const message = 'denied by an operator: not today';
-    events.emit('session.refused', { sessionId: 'aa', code: 'REFUSED_BY_POLICY', message });
-    expect(recorder.violations.of(BOB)).toMatchObject({ requests: 1 });
   });
 
   it('counts no violation for an outdated revocation list', () => {

@@ -242,7 +242,7 @@ describe('--json prints the responses of the control API', () => {
 
   it('events filters by kind, session, state or role', async () => {
     h.node.events.emit('session.completed', { sessionId: 'aa11', author: PEER_B });
-    h.node.events.emit('session.approval', { sessionId: 'bb22', state: 'waiting' });
+    h.node.events.emit('session.progress', { sessionId: 'bb22', state: 'waiting' });
     const kinds = async (...args: readonly string[]) => {
       const { stdout } = await run(['events', '--json', '--kind', 'session.', ...args]);
       const lines = stdout.split('\n').filter((line) => line !== '');

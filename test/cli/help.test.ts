@@ -114,11 +114,11 @@ describe('--help', () => {
   });
 
   it.each(['key create', 'key import', 'key rules', 'cert init'])(
-    'of `%s` has approvals by users before those by hosts',
+    'of `%s` has the guard and approvals, but no removed rule',
     async (path) => {
       const { stdout } = await run('help', ...path.split(' '));
-      const options = stdout.match(/(?<=^ {2})--(?:guard|approvals|policy)/gm);
-      expect(options).toEqual(['--guard', '--approvals', '--policy']);
+      const options = stdout.match(/(?<=^ {2})--(?:guard|approvals|named-tokens)/gm);
+      expect(options).toEqual(['--guard', '--approvals']);
     },
   );
 

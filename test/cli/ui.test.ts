@@ -92,9 +92,16 @@ describe('the proxy', () => {
   });
 
   it.each([chunked, counted])('forwards a body in either framing', async (framing) => {
-    const rest = `Content-Type: application/json\r\n${framing('{"reason":"not today"}')}`;
-    expect(statuses(await send('POST /v1/replacements/aa/deny', rest))).toEqual([200]);
-    expect(JSON.stringify(h.node.calls)).toContain('not today');
+    const deny = async (body: string) =>
+      statuses(
+        await send(
+          'POST /v1/replacements/aa/deny',
+          `Content-Type: application/json\r\n${framing(body)}`,
+        ),
+      );
+    expect(await deny('{"reason":"not today"}')).toEqual([200]);
+    // Only the daemon knows that a reason is a string.
+    expect(await deny('{"reason":7}')).toEqual([400]);
   });
 
   it('refuses a body that is too large without reading it', async () => {

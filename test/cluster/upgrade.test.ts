@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { KeyView, SignResponse } from '../../src/mpc/api/responses.ts';
+import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
 import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { testCsr } from '../ca/support.ts';
 import { untilActive } from '../support/active-key.ts';
@@ -414,27 +414,27 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
   });
 
   it('refuses a key with approval by hosts on the new version, until it is converted', async () => {
-    // Each request needs both versions. Only the old one can give a key that policy.
     await createOn(a, 'asks', 'ed25519', { threshold: 3 });
-    const [old, ...others] = cluster.nodes.filter(({ program }) => program !== bzzzPath);
-    await expect(createOn(old!, 'more', 'ed25519', { policy: 'approve' })).rejects.toThrow();
-    if (others.length === 0) return;
-    const participants = idsOf(cluster.nodes);
-    await createOn(old!, 'held', 'ed25519', { participants });
-    await withApprovals(others, 'held', post(old!, '/v1/keys/held/rules', { policy: 'approve' }));
-    const upgraded = cluster.nodes.find(({ program }) => program === bzzzPath)!;
-    await expect
-      .poll(() => upgraded.get('/v1/keys/held'), POLL)
-      .toMatchObject({ policy: 'approve' });
-    await expect(post(upgraded, '/v1/sign', newRequest('held', 9))).rejects.toMatchObject({
+    await expect(createOn(b, 'more', 'ed25519', { policy: 'approve' })).rejects.toThrow();
+    // The two old hosts can still give a key that policy.
+    await createOn(b, 'held', 'ed25519');
+    await withApprovals([c], 'held', post(b, '/v1/keys/held/rules', { policy: 'approve' }));
+    await expect.poll(() => a.get('/v1/keys/held'), POLL).toMatchObject({ policy: 'approve' });
+    await expect(post(a, '/v1/sign', newRequest('held', 9))).rejects.toMatchObject({
       details: { rule: 'unconverted' },
     });
-    await withApprovals(
-      cluster.nodes,
-      'held',
-      post(upgraded, '/v1/keys/held/rules', { policy: 'auto' }),
+    // The upgraded holder refuses an old host's request, so one denial ends it.
+    const refusal = post(b, '/v1/sign', newRequest('held', 9)).catch(({ why }) => why);
+    const { sessionId } = await until('c is asked', async () =>
+      (await c.get<SessionResponse[]>('/v1/sessions')).find(
+        ({ kind, key }) => kind === 'sign' && key === 'held',
+      ),
     );
-    await post(upgraded, '/v1/sign', newRequest('held', 9));
+    await until('the denial', () => c.post(`/v1/sessions/${sessionId}/deny`, {}).catch(() => {}));
+    expect(await refusal).toContain('bzzz key rules held --policy auto --approvals N');
+    const converting = succeeds(a, ...'key rules held --policy auto --approvals 1'.split(' '));
+    await withApprovals([b, c], 'held', converting);
+    expect(await b.get('/v1/keys/held')).toMatchObject({ policy: 'auto', guard: { approvals: 1 } });
   });
 
   it('retires a key and revokes a token with the new command line and an old daemon', async () => {

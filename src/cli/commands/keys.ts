@@ -206,7 +206,7 @@ export function addKeys(program: Command, act: Act): void {
       '\nBy default, three to five persistent hosts hold the key, and a majority of them must sign.\n' +
         'Without --participants, the host that serves the request normally becomes a holder.\n' +
         'If the cluster has users, the key is guarded, so that only they can use it. Any one\n' +
-        'requester can use an unguarded key with policy auto.\n' +
+        'requester can use an unguarded key.\n' +
         'With --approvals, other users must also run `bzzz approve` for each request.\n' +
         'The suites secp256k1, p256 and ristretto255 create RFC 9591 Schnorr signatures, which\n' +
         'only `bzzz verify` and other implementations of that RFC can verify.\n' +

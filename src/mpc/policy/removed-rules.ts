@@ -23,8 +23,11 @@ export const needsConversion = ({ policy, limits, guard }: Rules): boolean =>
 
 /** The command that replaces a key's removed rules with their equivalents for users. */
 function conversionCommand({ name, policy, limits }: Key): string {
-  const options = policy === 'approve' ? '--policy auto --approvals N' : '--guard';
-  return `bzzz key rules ${name} ${options}${limits?.namedTokens ? ' --no-named-tokens' : ''}`;
+  const command =
+    policy === 'approve'
+      ? `bzzz key rules ${name} --policy auto --approvals N`
+      : `bzzz key rules ${name} --guard`;
+  return limits?.namedTokens ? `${command} --no-named-tokens` : command;
 }
 
 const WITHOUT_USERS =

@@ -302,7 +302,6 @@ describe('a pending request', () => {
     const { text } = approvalNotification([announced], 1, () => 'attic');
     expect(text).toMatch(/^dev \(reported\) on attic .* 2 approvals \(alice, bob(,| and) carol\)/);
     expect(text).toContain(`session approve ${(await find('bob')).view.id}`);
-    expect(text).not.toContain('unidentified');
   });
 });
 

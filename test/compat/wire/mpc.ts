@@ -776,8 +776,9 @@ export const payloads: Record<string, Samples> = {
       (envelope) => openOrigin(envelope, created, quietLogger),
     ),
     'origin with users': sample(
-      { by: 'mcp', users: ['alice', 'bzzz'], remainingMs: 3_600_000 },
-      (origin) => signOrigin(origin, created, ada),
+      { by: 'mcp', remainingMs: 3_600_000 },
+      // The previous release sends this field, and the reader ignores it.
+      (origin) => signOrigin({ ...origin, ...{ users: ['alice', 'bzzz'] } }, created, ada),
       (envelope) => openOrigin(envelope, created, quietLogger),
     ),
     'list of parties': sample(

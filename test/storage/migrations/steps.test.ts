@@ -91,7 +91,8 @@ it('tokens that may decrypt with every key still may, also if suspended or rotat
     encode({
       ...{ v: 1, hash: sha256(EMPTY), name, createdMs: 0, usedMs: null },
       expiresMs: clock.wallMs() + 60_000,
-      may: [{ scope: 'decrypt', key: '0'.repeat(64), name: '*' }],
+      // The scope `approve` must be dropped.
+      may: [{ scope: 'approve' }, { scope: 'decrypt', key: '0'.repeat(64), name: '*' }],
     });
   const root = await migrated({
     'decrypt-tokens!1': token('active'),

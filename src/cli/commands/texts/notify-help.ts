@@ -73,4 +73,4 @@ Sent by each affected host after 10 minutes:
   no-leader, election-term, sole-endorser, key-holder-removed, key-refresh-due,
   key-reshare-undecided
 Sent by one host after 10 minutes:
-  files-unreadable, settings-differ, leader-program, key-history-full`;
+  files-unreadable, settings-differ, leader-program, key-history-full, key-unconverted`;
