@@ -23,7 +23,6 @@ import { Keystore, type StoredShare } from '../../src/mpc/keys/keystore.ts';
 import { encrypt } from '../../src/mpc/keys/sharefile.ts';
 import { RECOVERY_TABLE } from '../../src/mpc/protection/protection.ts';
 import { SEALS_TABLE } from '../../src/mpc/redundancy/seal-rows.ts';
-import { SESSION_PREFIXES } from '../../src/mpc/sessions/store.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
 import { readHostKey } from '../../src/storage/host-keys.ts';
@@ -47,7 +46,7 @@ export async function backupItems(store: KeyValue, keystore: Keystore): Promise<
       items.push({ table, row: [key, new Uint8Array(value)] });
   };
   const addSession = async (sid: string): Promise<void> => {
-    for (const prefix of SESSION_PREFIXES) await addRows('sessions', prefix + sid);
+    await addRows('sessions', `s/${sid}`);
   };
   const addShare = async (
     state: BackupShare['state'],

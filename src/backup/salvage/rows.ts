@@ -183,8 +183,6 @@ export async function markSalvaged(
     )),
   ];
   for (const table of DISCARDED) await clear(root.sub(table));
-  // A lost denial would bring back the approval of a signing request.
-  for (const prefix of ['a/', 'n/']) await clear(root.sub('sessions'), prefix);
   // The log of access lists may now end before its cursor, and new lists would revoke no tokens.
   await clear(root.sub('access-changes'));
   await dropUnreadableVotes(root);

@@ -6,10 +6,8 @@
  * | key                             | value                                                    |
  * | ------------------------------- | -------------------------------------------------------- |
  * | `s/<sid>`                       | the session record                                       |
- * | `s2/<sid>`                      | the same, if older releases do not know its suite        |
  * | `e/<sid>/<author>/<seq>/<hash>` | an event                                                 |
  * | `k/<sid>`                       | this node's attestation, if it has no share on disk      |
- * | `m/<sid>`                       | the `meta` of a signing session                          |
  * | `r/…`                           | refusals, see {@link RefusalStore}                       |
  *
  * An attestation is a participant's signed statement of the result of a key generation or reshare.
@@ -29,7 +27,6 @@ import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
-import { isFrostSuite } from '../../threshold/suite-names.ts';
 import { isKeygen, isPerRequest, metaSchema, openProposal } from '../proposal.ts';
 import type { SignedProposal } from '../types.ts';
 import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
@@ -44,11 +41,7 @@ const EVICTION_BATCH = 32;
 /** The most ended sessions that the store keeps. */
 export const MAX_HISTORY = LIMITS.sessionHistory + EVICTION_BATCH;
 
-export const SESSION_PREFIXES = ['s/', 's2/'] as const;
-
-/** Older releases would report a record with an unknown suite as corrupt, so it has another prefix. */
-const recordKey = ({ sid, proposal }: SignedProposal): string =>
-  SESSION_PREFIXES[isFrostSuite(proposal.suite) ? 0 : 1] + sid;
+const recordKey = ({ sid }: SignedProposal): string => `s/${sid}`;
 
 const recordSchema = z.strictObject({
   v: z.literal(1),
@@ -59,6 +52,8 @@ const recordSchema = z.strictObject({
   /** True if this node participates or did. `taking` is the stored name. */
   taking: z.boolean(),
   evidence: z.boolean(),
+  /** The requester's note on a signing session. */
+  meta: metaSchema.exactOptional(),
 });
 type SessionRecord = Readonly<z.infer<typeof recordSchema>>;
 
@@ -84,11 +79,6 @@ export interface SessionStoreDeps {
 interface Entry {
   readonly signed: SignedProposal;
   readonly record: SessionRecord;
-  /**
-   * The requester's note (`meta`) on a signing session. It has its own row, because older releases
-   * reject new fields.
-   */
-  readonly meta?: string | undefined;
   /** Kept in memory only, until the audit log has recorded it. */
   readonly client?: ClientClaim | undefined;
   readonly chains: ReadonlyMap<PeerId, Chain>;
@@ -143,15 +133,13 @@ export class SessionStore {
   /** Loads all sessions from disk. Corrupt records are logged and skipped. */
   static async open(deps: SessionStoreDeps): Promise<SessionStore> {
     const store = new SessionStore(deps, await RefusalStore.open(deps.kv, deps.log));
-    for (const prefix of SESSION_PREFIXES) {
-      for await (const [key, bytes] of deps.kv.entries(prefix)) {
-        store.#tryLoad(key, () => {
-          const record = decode('session record', recordSchema, bytes, LIMITS.recordBytes);
-          const signed = openProposal(record.proposal, deps.clusterId, readStoredEnvelope);
-          checkStorageKey(key, recordKey(signed));
-          store.#set({ signed, record, chains: new Map() });
-        });
-      }
+    for await (const [key, bytes] of deps.kv.entries('s/')) {
+      store.#tryLoad(key, () => {
+        const record = decode('session record', recordSchema, bytes, LIMITS.recordBytes);
+        const signed = openProposal(record.proposal, deps.clusterId, readStoredEnvelope);
+        checkStorageKey(key, recordKey(signed));
+        store.#set({ signed, record, chains: new Map() });
+      });
     }
     store.#sortByAge();
     for await (const [key, bytes] of deps.kv.entries('e/')) {
@@ -161,7 +149,6 @@ export class SessionStore {
         store.#insert(opened);
       });
     }
-    await store.#loadMeta();
     await store.#repairOwnChains();
     return store;
   }
@@ -222,16 +209,15 @@ export class SessionStore {
   ): Promise<void> {
     const { sid } = signed;
     const before = this.#entries.get(sid);
-    const meta = before?.meta ?? options.meta;
     const client = before?.client ?? options.client;
-    const storeMeta = (): Promise<void> | undefined =>
-      meta === before?.meta
-        ? undefined
-        : this.#deps.kv.put(`m/${sid}`, encode(meta), { retry: true });
+    const meta = before?.record.meta ?? options.meta;
+    const note = meta === undefined ? {} : { meta };
     if (before !== undefined && (before.record.taking || !options.participating)) {
-      if (meta !== before.meta || client !== before.client) this.#set({ ...before, meta, client });
-      const completed = options.evidence === true ? this.markCompleted(sid) : undefined;
-      await Promise.all([completed, storeMeta()]);
+      const evidence = before.record.evidence || options.evidence === true;
+      const isChanged = meta !== before.record.meta || evidence !== before.record.evidence;
+      const record = { ...before.record, ...note, evidence };
+      if (isChanged || client !== before.client) this.#set({ ...before, record, client });
+      if (isChanged) await this.#deps.kv.put(recordKey(signed), encode(record), { retry: true });
       return;
     }
     const record: SessionRecord =
@@ -244,17 +230,16 @@ export class SessionStore {
             receivedAtMs: this.#deps.clock.wallMs(),
             taking: options.participating,
             evidence: options.evidence ?? false,
+            ...note,
           }
-        : { ...before.record, taking: true };
-    this.#set({ signed, record, meta, client, chains: before?.chains ?? new Map() });
+        : { ...before.record, ...note, taking: true };
+    this.#set({ signed, record, client, chains: before?.chains ?? new Map() });
     if (before === undefined) this.#added.emit(signed);
     try {
-      // A signing session computes its first messages during this write. If a `meta` row must be
-      // written too, it is faster to wait and commit both rows together.
-      const immediate = options.participating && meta === before?.meta;
-      const how = { sync: options.sync, immediate };
+      // A signing session computes its first messages during this write.
+      const how = { sync: options.sync, immediate: options.participating };
       const stored = this.#deps.kv.put(recordKey(signed), encode(record), how);
-      await Promise.all([stored, storeMeta(), this.#evict()]);
+      await Promise.all([stored, this.#evict()]);
     } catch (error) {
       this.#undoRegister(sid, before?.record.taking);
       throw error;
@@ -422,26 +407,6 @@ export class SessionStore {
     if (ops.length > 0) await kv.batch(ops);
   }
 
-  /**
-   * Loads the `meta` rows. Also deletes orphaned rows, which older releases leave behind when they
-   * evict a session.
-   */
-  async #loadMeta(): Promise<void> {
-    const { kv } = this.#deps;
-    const orphans: KeyValueOp[] = [];
-    for await (const [key, bytes] of kv.entries('m/')) {
-      const entry = this.#entries.get(key.slice(2) as SessionId);
-      if (entry === undefined) {
-        orphans.push({ type: 'del', key });
-        continue;
-      }
-      this.#tryLoad(key, () => {
-        this.#set({ ...entry, meta: decode('meta', metaSchema, bytes, LIMITS.recordBytes) });
-      });
-    }
-    if (orphans.length > 0) await kv.batch(orphans);
-  }
-
   #tryLoad(key: string, load: () => void): void {
     try {
       load();
@@ -505,12 +470,11 @@ export class SessionStore {
   async #evict(): Promise<void> {
     if (this.#entries.size <= MAX_HISTORY) return;
     const ops: KeyValueOp[] = [];
-    for (const [sid, { signed, record, view, chains, meta }] of this.#entries) {
+    for (const [sid, { signed, record, view, chains }] of this.#entries) {
       if (this.#entries.size <= LIMITS.sessionHistory) break;
       if ((record.taking && !isTerminal(view.state)) || this.#isInUse(sid)) continue;
       this.#entries.delete(sid);
       ops.push({ type: 'del', key: recordKey(signed) });
-      if (meta !== undefined) ops.push({ type: 'del', key: `m/${sid}` });
       for (const chain of chains.values()) {
         for (const opened of [...chain.values()].flat()) ops.push(deleteEventOp(opened));
       }
@@ -542,12 +506,12 @@ function checkStorageKey(key: string, expected: string): void {
   );
 }
 
-const toKnownSession = ({ signed, record, view, meta, client }: Entry): KnownSession => ({
+const toKnownSession = ({ signed, record, view, client }: Entry): KnownSession => ({
   signed,
   parties: record.parties,
   receivedAtMs: record.receivedAtMs,
   participating: record.taking,
   view,
-  meta: isKeygen(signed) ? signed.proposal.meta : meta,
+  meta: isKeygen(signed) ? signed.proposal.meta : record.meta,
   client,
 });

@@ -21,6 +21,7 @@ import type { KeyValue } from '../../base/ports.ts';
 import { migrateDht } from './dht.ts';
 import { migrateElection } from './election.ts';
 import { foldKeyRows } from './key-rows.ts';
+import { migrateSessions } from './sessions.ts';
 import { migrateSnapshots } from './snapshots.ts';
 import { migrateTokens } from './tokens.ts';
 import { migrateVersions } from './versions.ts';
@@ -46,6 +47,7 @@ export const MIGRATIONS: readonly Migration[] = [
       // One step on each line.
       migrateElection,
       migrateTokens,
+      migrateSessions,
       migrateDht,
       migrateVersions,
       foldKeyRows,

@@ -1,12 +1,15 @@
 /** Tests the session store: persistence, crash recovery, final endings (S1) and eviction. */
+
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
+import { encode } from '../../../src/base/codec.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import type { SignedProposal } from '../../../src/mpc/types.ts';
+import { migrateSessions } from '../../../src/storage/migrations/sessions.ts';
 import {
   memoryKeyValue,
   quietLogger,
@@ -264,15 +267,21 @@ describe('the session store', () => {
     expect([...map.keys()].filter((key) => key.includes(signed.sid))).toEqual([]);
   });
 
-  it("deletes a session's meta with it, and meta orphaned by an older release", async () => {
+  it('opens the rows of format 5 after their migration', async () => {
     const store = await openStore();
-    const options = { participating: false, sync: false, meta: 'note' };
-    for (let n = 0; n < 1_100; n++) await store.register(proposal(n), peers, 2, options);
-    const notes = () => [...map.keys()].filter((key) => key.startsWith('m/'));
-    expect(notes()).toHaveLength(store.list().length);
-    for (const { signed } of store.list().slice(1)) map.delete(`s/${signed.sid}`);
-    expect((await openStore()).list().map(({ meta }) => meta)).toEqual(['note']);
-    expect(notes()).toHaveLength(1);
+    const { sid } = proposal(1);
+    await store.register(proposal(1), peers, 2, participating);
+    const root = memoryKeyValue(new Map());
+    const rows = root.sub('sessions');
+    await rows.put(`s2/${sid}`, map.get(`s/${sid}`)!);
+    await rows.put(`m/${sid}`, encode('note'));
+    for (const key of ['m/evicted', 'a/request/peer', 'n/a/request/peer'])
+      await rows.put(key, encode('old'));
+    for (let run = 0; run < 2; run++) await migrateSessions(root);
+    map.clear();
+    for await (const [key, bytes] of rows.entries()) map.set(key, bytes);
+    expect([...map.keys()]).toEqual([`s/${sid}`]);
+    expect((await openStore()).get(sid)).toMatchObject({ meta: 'note', participating: true });
   });
 
   it('skips a corrupt record on startup', async () => {
