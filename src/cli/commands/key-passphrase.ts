@@ -71,7 +71,7 @@ async function passphrase(context: Context, options: Options): Promise<void> {
 /** Returns the content of a passphrase file, which the caller wipes. */
 async function readNewPassphrase(file: string): Promise<Uint8Array> {
   const { readPassphraseBytes } = await import('../../mpc/keys/keyfile.ts');
-  return readPassphraseBytes(isStdin(file) ? file : resolve(file));
+  return readPassphraseBytes(isStdin(file) ? file : resolve(file), true);
 }
 
 async function changeForService(context: Context, config: Config, options: Options): Promise<void> {

@@ -97,8 +97,8 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
 async function usablePassphrase(context: Context): Promise<string | undefined> {
   const { keyPassphraseFile: file, dataDir } = (await context.settings()).config;
   if (file === undefined || (await hasIdentity(dataDir))) return undefined;
-  const { passphraseFile } = await import('../../mpc/keys/keyfile.ts');
-  for (const passphrase of await passphraseFile(file).read(true)) passphrase.fill(0);
+  const { readPassphrase } = await import('../../mpc/keys/keyfile.ts');
+  for (const passphrase of await readPassphrase(file, true)) passphrase.fill(0);
   return file;
 }
 

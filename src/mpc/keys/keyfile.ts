@@ -46,21 +46,25 @@ export interface KeySource {
   read(create: boolean): Promise<readonly Uint8Array[]>;
 }
 
+const readingsOf = (file: Uint8Array, isNew: boolean): readonly Uint8Array[] =>
+  isNew ? [passphraseOf(file)] : passphraseCandidates(file);
+
 /**
  * Reads a passphrase file or pipe of at most 4,096 bytes.
- * @returns the possible encodings of the passphrase ({@link passphraseCandidates}), which the
- * caller wipes.
+ * @param isNew whether the passphrase is for new data.
+ * @returns one passphrase for new data, and otherwise all under which data may be encrypted. The
+ * caller wipes them.
  * @throws KEYSTORE_LOCKED if the file is missing, empty or unusable; LOOSE_PERMISSIONS.
  */
-export async function readPassphrase(path: string): Promise<readonly Uint8Array[]> {
-  const bytes = await readPassphraseBytes(path);
-  const candidates = passphraseCandidates(bytes);
+export async function readPassphrase(path: string, isNew = false): Promise<readonly Uint8Array[]> {
+  const bytes = await readPassphraseBytes(path, isNew);
+  const candidates = readingsOf(bytes, isNew);
   wipe(bytes);
   return candidates;
 }
 
 /** Like {@link readPassphrase}, but returns the content of the file, which the caller wipes. */
-export async function readPassphraseBytes(path: string): Promise<Uint8Array> {
+export async function readPassphraseBytes(path: string, isNew = false): Promise<Uint8Array> {
   const bytes = await readPrivate(path, 'passphrase file', MAX_PASSPHRASE_BYTES);
   if (bytes === undefined) {
     throw new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} not found`, {
@@ -68,32 +72,21 @@ export async function readPassphraseBytes(path: string): Promise<Uint8Array> {
       hint: 'check the path',
     });
   }
-  const candidates = passphraseCandidates(bytes);
+  const candidates = readingsOf(bytes, isNew);
   wipe(...candidates);
-  if (candidates.length > 0) return bytes;
-  throw emptyPassphrase(path);
-}
-
-const emptyPassphrase = (path: string): BzzzError =>
-  new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} is empty`, {
+  if (candidates.some(({ length }) => length > 0)) return bytes;
+  throw new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} is empty`, {
     why: 'the file must contain the passphrase and nothing else',
     hint: 'check that the path points to the passphrase file',
   });
+}
 
 /** A KEK source backed by a passphrase file. */
 export const passphraseFile = (path: string): KeySource => ({
   kind: 'passphrase',
   path,
-  read: async (create) => (create ? [await readNewPassphrase(path)] : readPassphrase(path)),
+  read: (create) => readPassphrase(path, create),
 });
-
-async function readNewPassphrase(path: string): Promise<Uint8Array> {
-  const bytes = await readPassphraseBytes(path);
-  const passphrase = passphraseOf(bytes);
-  wipe(bytes);
-  if (passphrase.length > 0) return passphrase;
-  throw emptyPassphrase(path);
-}
 
 /** A KEK source backed by a key file: 32 random bytes with mode 0600, created at first startup. */
 export function keyFile(path: string, random: Random): KeySource {
