@@ -406,7 +406,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     it('checks the CA certificate', async () => {
       await init('ed', 'Lab');
       await fails("has the CA's key, name and key identifier", `${ISSUE} --ca-cert @ed.crt`);
-      await fails('not found', `${ISSUE} --ca-cert @missing`);
+      await fails('no such file', `${ISSUE} --ca-cert @missing`);
       await init('p256', 'Lab', 10);
       await fails(/expire after its CA[\s\S]*--days 9/, ISSUE);
     });

@@ -118,7 +118,7 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
     expect((await run(`${adopt} @old.crt @old.crt`)).stderr).toContain('has no certificate that');
     expect((await key()).changes).toBeUndefined();
 
-    expect((await run(`${adopt} @old.crt --timeout 1s`)).stderr).toContain(
+    expect((await run(`${adopt} @old.crt --crl @old.crl --timeout 1s`)).stderr).toContain(
       'run this command again',
     );
     writeFileSync(
