@@ -46,6 +46,12 @@ type Fields = Readonly<Record<string, unknown>>;
 /** A client of 0.7 sends this with a new CA, and assumes another encoding if a CA's view lacks it. */
 export const CONSTRAINT_ENCODING = { constraintEncoding: 'standard' } as const;
 
+/** A host of 0.7 proposes a root with legacy name constraints if a login omits that field. */
+export const PROPOSES_LEGACY_ROOTS: boolean = true;
+
+/** The command of 0.7 revokes an ordinary key's certificates in a list in the file store. */
+export const UPDATES_LIST_COPY: boolean = true;
+
 /**
  * A daemon of 0.7 neither guards a new key nor constrains a new CA unless it is told to. A request
  * can fail over to any host, so it names these defaults.

@@ -4,6 +4,7 @@
  */
 import { z } from 'zod';
 import { text } from '../base/api-schemas.ts';
+import { CONSTRAINT_ENCODING } from '../base/previous-release.ts';
 import { PAGE } from '../ca/service/messages.ts';
 import { CA_LIMITS, ROUTINE_REASONS } from '../ca/types.ts';
 import { createKeyRequest, meta, signRequest } from '../mpc/api/requests.ts';
@@ -27,9 +28,10 @@ export const createCaRequest = createKeyRequest
       description:
         'Confines an X.509 root to the domains in the rules and the URL, permanently (default: true)',
     }),
-    constraintEncoding: z.literal('standard').optional().meta({
-      description: 'The encoding of the name constraints. Only hosts that run 0.7 need it.',
-    }),
+    constraintEncoding: z
+      .literal(CONSTRAINT_ENCODING.constraintEncoding)
+      .optional()
+      .meta({ deprecated: true }),
   });
 
 export const serialsField = z.array(text(64)).max(CA_LIMITS.serialsPerRequest).default([]).meta({

@@ -8,6 +8,7 @@ import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import type { AuthorityView, CertificatePage } from '../../src/ca/api-schemas.ts';
 import { planCa } from '../../src/ca/key/setup.ts';
+import { legacyConstraints } from '../../src/ca/legacy.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
 import { validityFrom } from '../../src/ca/x509/fields.ts';
 import { constraintsExtension } from '../../src/ca/x509/name-constraints.ts';
@@ -133,7 +134,12 @@ it('reports and corrects a root in the encoding of 0.5', async () => {
   const { keyId } = await world.target.call<AuthorityView>('POST', '/v1/keys', request);
   const authority = await node.authorities.get(keyId as KeyId);
   const validity = validityFrom(Date.now(), 3_650 * DAY_MS);
-  const root = rootMessage(authority.state.key as X509Key, validity, undefined, 'legacy');
+  const root = rootMessage(
+    authority.state.key as X509Key,
+    validity,
+    undefined,
+    legacyConstraints(authority.state.key),
+  );
   await authority.issue(root, { timeoutMs: 30_000 }, new AbortController().signal);
   const { warnings } = await init(options);
   expect(warnings.join()).toContain('rustls reject this root');

@@ -62,7 +62,7 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, 
       if (!host.handlers) throw new BzzzError('DAEMON_UNREACHABLE', 'connection refused');
       if (route === 'GET /v1/keys') return [view];
       if (route === 'GET /v1/keys/:name') return view;
-      if (route === 'GET /v1/roster') return { members: [...members.values()] };
+      if (route === 'GET /v1/roster') return { members: [...members.values()], removed: [] };
       const { operation } = ROUTES[route]!;
       const roster = { status: 'member', view: { members } };
       const node = { authorities: host.authorities, party: { findKey: () => view }, roster };

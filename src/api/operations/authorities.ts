@@ -12,13 +12,13 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import { CONSTRAINT_ENCODING } from '../../base/previous-release.ts';
 import * as s from '../../ca/api-schemas.ts';
 import { notManaged } from '../../ca/key/setup.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
 import { isLasting } from '../../ca/state/revocations.ts';
 import type { Entry } from '../../ca/types.ts';
-import { CONSTRAINT_ENCODINGS } from '../../ca/x509/name-constraints.ts';
 import { pemChain } from '../../ca/x509/pem.ts';
 import { caToJson } from '../../mpc/ca-json.ts';
 import { ruleText } from '../../mpc/policy/formats/rule-text.ts';
@@ -132,14 +132,15 @@ const getAuthority = operation({
   retry: 'always',
   trust: 'confirmed',
   response: s.authority.extend({
-    constraintEncoding: z.enum(CONSTRAINT_ENCODINGS).optional().meta({
-      description: 'Always `standard`. Only the command of 0.7 reads it.',
-    }),
+    constraintEncoding: z
+      .literal(CONSTRAINT_ENCODING.constraintEncoding)
+      .optional()
+      .meta({ deprecated: true }),
   }),
   async run({ node }, call) {
     const view = authorityView(await calledAuthority(node, call));
     const isConstrained = view.ca.kind === 'x509' && view.ca.nameConstraints !== undefined;
-    return { ...view, ...(isConstrained && { constraintEncoding: 'standard' as const }) };
+    return { ...view, ...(isConstrained && CONSTRAINT_ENCODING) };
   },
 });
 

@@ -12,6 +12,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import * as s from '../../ca/api-schemas.ts';
 import { planCa } from '../../ca/key/setup.ts';
+import { hasLegacyRoot, legacyRootWarning } from '../../ca/legacy.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import { PAGE } from '../../ca/service/messages.ts';
 import { sshWarnings } from '../../ca/ssh/compatibility.ts';
@@ -19,12 +20,7 @@ import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
 import { dnsNameWarnings, serverLifetimeWarnings } from '../../ca/x509/compatibility.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
 import { reservedNameProblem } from '../../ca/x509/profile.ts';
-import {
-  isX509Key,
-  legacyRootWarning,
-  rootMessage,
-  storedEncoding,
-} from '../../ca/x509/templates.ts';
+import { isX509Key, rootMessage } from '../../ca/x509/templates.ts';
 import { isHostName } from '../../formats/host-name.ts';
 import { isPermitted, subtreeOf } from '../../formats/x509-subtrees.ts';
 import { type CreateKeyRequest, createKeyRequest } from '../../mpc/api/requests.ts';
@@ -200,7 +196,7 @@ async function setupResult(
     ...wildcardWarnings(authority),
     ...verifierWarnings(authority),
     ...constraintWarnings(authority),
-    ...(storedEncoding(key, chain) === 'legacy' ? [legacyRootWarning(key)] : []),
+    ...(hasLegacyRoot(key, chain) ? [legacyRootWarning(key.name)] : []),
     ...(await listenerWarnings(node, authority)),
   ];
   return { ...authorityView(authority), warnings };

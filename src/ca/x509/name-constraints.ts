@@ -31,24 +31,17 @@ const MAX_NAME_BYTES = 1_024;
 const MAX_CONSTRAINT_BYTES = 16_384;
 
 /**
- * Release 0.5 signs and accepts only `legacy` constraints, which also list each IPv4 address as a
- * DNS subtree. That is not a valid DNS name, so Firefox and rustls reject the CA's certificates.
- * Without an IPv4 address, the two encodings are equal.
- */
-export const CONSTRAINT_ENCODINGS = ['standard', 'legacy'] as const;
-export type ConstraintEncoding = (typeof CONSTRAINT_ENCODINGS)[number];
-
-/**
  * The extension that permits only these subtrees. Holders compare a root with it byte for byte, so
- * neither encoding may ever change.
+ * the encoding must never change.
  *
  * A kind of name that the extension omits would be unrestricted. All IP addresses can be excluded,
  * but verifiers disagree on how to exclude all names of the other kinds. Those are confined to the
  * reserved domain `invalid` (RFC 6761) instead.
+ * @param moreDomains further DNS subtrees, which are not checked.
  */
 export function constraintsExtension(
   texts: readonly string[],
-  encoding: ConstraintEncoding = 'standard',
+  moreDomains: readonly string[] = [],
 ): Extension {
   const subtrees = texts.flatMap((text) => parseSubtree(text) ?? []);
   const basesOf = (wanted: Subtree['kind']): readonly string[] =>
@@ -58,9 +51,8 @@ export function constraintsExtension(
   const named = (kind: Subtree['kind'], bases = basesOf(kind)): readonly Uint8Array[] =>
     (bases.length > 0 ? bases : ['invalid']).map((base) => subtree(kind, Buffer.from(base)));
   const addresses = basesOf('ip');
-  const repeated = encoding === 'legacy' ? addresses.filter((ip) => !ip.includes(':')) : [];
   const permitted = [
-    ...named('dns', [...basesOf('dns'), ...repeated]),
+    ...named('dns', [...basesOf('dns'), ...moreDomains]),
     ...addresses.map(addressBytes).map((bytes) =>
       subtree(
         'ip',

@@ -5,6 +5,7 @@
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { PROPOSES_LEGACY_ROOTS } from '../../base/previous-release.ts';
 import { formatList, quote, truncate } from '../../formats/display-text.ts';
 import { fullName } from '../../formats/full-name.ts';
 import { decode, readCertificate } from '../../formats/x509-cert.ts';
@@ -18,6 +19,7 @@ import {
 } from '../../formats/x509-parts.ts';
 import { certificateProblem } from '../../formats/x509-profile.ts';
 import { isAuthority, readPurposes, readUsages } from '../../formats/x509-rights.ts';
+import { hasLegacyRoot, legacyConstraints } from '../legacy.ts';
 import { CA_LIMITS, type Chain, HOUR_MS, type Leaf } from '../types.ts';
 import {
   checkPath,
@@ -37,12 +39,7 @@ import {
   subjectText,
   type Validity,
 } from './fields.ts';
-import {
-  CONSTRAINT_ENCODINGS,
-  complexityProblem,
-  forbiddenName,
-  type Named,
-} from './name-constraints.ts';
+import { complexityProblem, forbiddenName, type Named } from './name-constraints.ts';
 import { EMPTY_NAME } from './names.ts';
 import { hasCanonicalWrapper, readSignedCertificate } from './pem.ts';
 import {
@@ -132,8 +129,8 @@ function hasExactly({ extensions }: Certificate, id: string, expected?: Extensio
 
 /** The rules can change and the root cannot, so they may allow names that clients would reject. */
 export function constraintProblem(key: X509Key, leaf: Named): string | undefined {
-  // Clients may have either root, and this one also allows a permitted address as a common name.
-  const extension = constraintsOf(key, 'legacy');
+  // Clients may have either root, and the legacy one also allows a permitted address as a common name.
+  const extension = legacyConstraints(key) ?? constraintsOf(key);
   const name =
     extension && forbiddenName({ subject: key.ca.subject, extensions: [extension] }, leaf, true);
   if (name === undefined) return undefined;
@@ -189,7 +186,10 @@ export function ownMessage(
   if (root === undefined) return equalBytes(requestMessage(key), message) ? 'request' : undefined;
   if (!equalBytes(root.publicKey, caPublicKey(key))) return undefined;
   if (!startsNow(root, wallMs) || rootProblem(key, root, stored)) return undefined;
-  const roots = CONSTRAINT_ENCODINGS.map((encoding) => rootMessage(key, root, stored, encoding));
+  const roots = [rootMessage(key, root, stored)];
+  // A corrected root is never replaced by a legacy one.
+  if (PROPOSES_LEGACY_ROOTS && (stored === undefined || hasLegacyRoot(key, stored)))
+    roots.push(rootMessage(key, root, stored, legacyConstraints(key)));
   return roots.some((one) => equalBytes(one, message)) ? 'root' : undefined;
 }
 
@@ -203,9 +203,7 @@ function chainProblem(key: X509Key, path: Path, wallMs: number): string | undefi
     return `its subject key identifier is not ${toHex(caKeyId(key))}`;
   if (isRoot(own) !== (root === undefined))
     return root ? 'it is self-signed, but the CA is an intermediate' : 'it is not self-signed';
-  const constraints = CONSTRAINT_ENCODINGS.flatMap(
-    (encoding) => constraintsOf(key, encoding) ?? [],
-  );
+  const constraints = [constraintsOf(key), legacyConstraints(key)].flatMap((one) => one ?? []);
   if (constraints.length > 0 && !constraints.some((one) => hasExactly(own, one.id, one)))
     return "it lacks the CA's name constraints";
   const top = path.at(-1) ?? own;

@@ -12,6 +12,7 @@ import { publicKeyInfo, signatureAlgorithm } from '../../formats/x509-key.ts';
 import { type Certificate, type Extension, encodeTime } from '../../formats/x509-parts.ts';
 import { encodeRequest } from '../../formats/x509-request.ts';
 import type { X509CaConfig } from '../../mpc/types.ts';
+import { legacyConstraints } from '../legacy.ts';
 import { type Chain, CLOCK_SKEW_MS, DAY_MS, MAX_ROOT_DAYS, type ManagedKey } from '../types.ts';
 import {
   authorityKeyId,
@@ -19,18 +20,13 @@ import {
   CA_EXTENSIONS,
   crlDistributionPoint,
   derivedKeyId,
-  extensionOf,
   type LeafContent,
   leafExtensions,
   subjectKeyId,
   type Validity,
   validityFrom,
 } from './fields.ts';
-import {
-  CONSTRAINT_ENCODINGS,
-  type ConstraintEncoding,
-  constraintsExtension,
-} from './name-constraints.ts';
+import { constraintsExtension } from './name-constraints.ts';
 import { EMPTY_NAME, hostAltName } from './names.ts';
 import { readSignedCertificate } from './pem.ts';
 
@@ -123,29 +119,8 @@ const caExtensions = (key: X509Key): readonly Extension[] => [
 ];
 
 /** The name constraints that every root of the CA must have, if it was created with any. */
-export const constraintsOf = (
-  { ca }: Pick<X509Key, 'ca'>,
-  encoding: ConstraintEncoding,
-): Extension | undefined =>
-  ca.nameConstraints && constraintsExtension(ca.nameConstraints, encoding);
-
-/** Returns the encoding of the stored root's constraints, unless both encodings are equal. */
-export function storedEncoding(
-  key: Pick<ManagedKey, 'ca'>,
-  stored: Stored,
-): ConstraintEncoding | undefined {
-  if (!isX509Key(key) || key.ca.nameConstraints === undefined) return undefined;
-  const { nameConstraints } = key.ca;
-  const root = readSignedCertificate(stored?.certificates[0]);
-  const value = root && extensionOf(root, EXTENSION.nameConstraints);
-  const [encoding, other] = CONSTRAINT_ENCODINGS.filter(
-    (one) => value && equalBytes(value, constraintsExtension(nameConstraints, one).value),
-  );
-  return other === undefined ? encoding : undefined;
-}
-
-export const legacyRootWarning = ({ name }: Pick<X509Key, 'name'>): string =>
-  `Firefox and rustls reject this root, whose name constraints list an IPv4 address as a DNS name; run \`bzzz cert ca ${name} --days 7305\` and distribute the new root`;
+export const constraintsOf = ({ ca }: Pick<X509Key, 'ca'>): Extension | undefined =>
+  ca.nameConstraints && constraintsExtension(ca.nameConstraints);
 
 /** The CA's own certificate signing request. */
 export const requestMessage = (key: X509Key): Uint8Array =>
@@ -176,14 +151,14 @@ export function rootProblem(
 /**
  * The CA's root certificate, with the extensions of the stored one. Any host may request it, so only
  * the dates can be chosen. A chosen serial could be a revoked one.
- * @param wanted has no effect once the stored root has standard constraints.
+ * @param constraints replace those of the stored root.
  * @throws BAD_REQUEST.
  */
 export function rootFields(
   key: X509Key,
   { from, until }: Validity,
   stored?: Stored,
-  wanted: ConstraintEncoding = 'standard',
+  constraints: Extension | undefined = constraintsOf(key),
 ): Certificate {
   const problem = rootProblem(key, { from, until }, stored);
   if (problem !== undefined)
@@ -192,11 +167,7 @@ export function rootFields(
   // An authority key identifier can name the old root's serial, and a root needs none.
   const kept = old?.extensions.filter(({ id }) => id !== EXTENSION.authorityKeyId);
   const publicKey = caPublicKey(key);
-  const constraints = constraintsOf(
-    key,
-    storedEncoding(key, stored) === 'standard' ? 'standard' : wanted,
-  );
-  const legacy = constraintsOf(key, 'legacy');
+  const legacy = legacyConstraints(key);
   // Two roots with the same dates and different constraints must not share a serial.
   const variant =
     constraints && legacy && !equalBytes(constraints.value, legacy.value)
@@ -222,5 +193,5 @@ export const rootMessage = (
   key: X509Key,
   validity: Validity,
   stored?: Stored,
-  wanted?: ConstraintEncoding,
-): Uint8Array => certificateMessage(key, rootFields(key, validity, stored, wanted));
+  constraints?: Extension,
+): Uint8Array => certificateMessage(key, rootFields(key, validity, stored, constraints));

@@ -374,7 +374,7 @@ export interface NodeRoutes {
       chain: { pem: string; until: string } | null;
       list: { number: string; from: string; until: string; entries: number } | null;
       usage: { rows: number; bytes: number; fraction: number };
-      constraintEncoding?: 'standard' | 'legacy';
+      constraintEncoding?: 'standard';
     };
   };
   'GET /v1/ca/{key}/certificates': {

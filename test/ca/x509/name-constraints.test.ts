@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
 import { type NewCa, planCa } from '../../../src/ca/key/setup.ts';
+import { legacyConstraints } from '../../../src/ca/legacy.ts';
 import { DAY_MS } from '../../../src/ca/types.ts';
 import { validityFrom } from '../../../src/ca/x509/fields.ts';
 import { draftLeaf } from '../../../src/ca/x509/issuance.ts';
@@ -99,7 +100,8 @@ describe('the constraints', () => {
   });
 
   it('keep the encoding of 0.5 for its roots with an IPv4 address', () => {
-    expect(toHex(constraintsExtension(['10.0.0.5', 'lab'], 'legacy').value)).toBe(
+    const { key } = testCa({ nameConstraints: ['10.0.0.5', 'lab'] });
+    expect(toHex(legacyConstraints(key)!.value)).toBe(
       '3037a035300582036c6162300a820831302e302e302e35300a87080a000005ffffffff30098107696e76616c696430098607696e76616c6964',
     );
   });
@@ -136,8 +138,8 @@ describe('the holders', () => {
   it('renew a root from 0.5 in either encoding, and never undo its correction', () => {
     const ca = testCa({ nameConstraints: ['10.0.0.5', 'lab'] });
     const { verifyChain, ownMessage } = ca.format.x509;
-    const roots = (['legacy', 'standard'] as const).map((encoding) =>
-      rootMessage(ca.key, validityFrom(now, DAY_MS), undefined, encoding),
+    const roots = [legacyConstraints(ca.key), undefined].map((constraints) =>
+      rootMessage(ca.key, validityFrom(now, DAY_MS), undefined, constraints),
     );
     const verdicts = roots
       .map((stored) => verifyChain([ca.signed(stored)], now))

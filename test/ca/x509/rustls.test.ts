@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { authorityCertificate, hostCertificate } from '../../../src/auth/listener/certificate.ts';
+import { legacyConstraints } from '../../../src/ca/legacy.ts';
 import { DAY_MS } from '../../../src/ca/types.ts';
 import { leafExtensions, validityFrom } from '../../../src/ca/x509/fields.ts';
 import { draftLeaf, fullChain } from '../../../src/ca/x509/issuance.ts';
@@ -136,7 +137,7 @@ describe.skipIf(lacks('xh') || lacks('openssl'))('rustls and OpenSSL', () => {
   it('disagree about a root from 0.5, until it is renewed', async () => {
     const ca = authority(SUBTREES);
     const validity = validityFrom(Date.now(), 9 * DAY_MS);
-    const stored = ca.signed(rootMessage(ca.key, validity, undefined, 'legacy'));
+    const stored = ca.signed(rootMessage(ca.key, validity, undefined, legacyConstraints(ca.key)));
     const site = issue({ ...ca, stored }, 'wiki.lab');
     expect(await rustlsVerdict(site)).toContain('MalformedNameConstraint');
     expect([opensslVerdict(site), site.warnings]).toEqual([

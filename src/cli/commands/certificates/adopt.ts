@@ -5,6 +5,7 @@
  */
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { UPDATES_LIST_COPY } from '../../../base/previous-release.ts';
 import { adoptChain, checkEarlierLists, readEarlierList } from '../../../ca/key/adoption.ts';
 import { type FormatKey, formatOf } from '../../../ca/key/format.ts';
 import {
@@ -218,7 +219,8 @@ export async function adopt(
   const ca = asManagedCa(changed);
   if (ca === undefined) throw new BzzzError('CONFLICT', `key ${name} did not become a managed CA`);
   // Certificates may have been revoked while the change was waiting for approval.
-  const latest = isX509Key(key) ? (await readClusterCopy(client, key)).lists : [];
+  const latest =
+    UPDATES_LIST_COPY && isX509Key(key) ? (await readClusterCopy(client, key)).lists : [];
   for (const { encoded } of [...adoption.lists, ...latest]) {
     const json = { list: encoded.toBase64() };
     await client.invoke('POST /v1/ca/:key/lists', { params: { key: key.keyId }, json });

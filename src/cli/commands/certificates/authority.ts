@@ -5,16 +5,12 @@
  */
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { correctedRootWarning, hasLegacyRoot } from '../../../ca/legacy.ts';
 import { DAY_MS } from '../../../ca/types.ts';
 import { CA_EXTENSIONS, subjectText, timeText, validityFrom } from '../../../ca/x509/fields.ts';
 import { isSameName, parseSubject } from '../../../ca/x509/names.ts';
 import { pemText } from '../../../ca/x509/pem.ts';
-import {
-  certificateMessage,
-  requestMessage,
-  rootFields,
-  storedEncoding,
-} from '../../../ca/x509/templates.ts';
+import { certificateMessage, requestMessage, rootFields } from '../../../ca/x509/templates.ts';
 import { storedPath, x509KeyOf } from '../../../client/certificates/confirmed-ca.ts';
 import { readCertificate } from '../../../formats/x509-cert.ts';
 import { encodeSigned } from '../../../formats/x509-key.ts';
@@ -68,12 +64,7 @@ async function nextRoot(ca: ManagedCa, days: number) {
   const warnings: string[] = [];
   const isKept = old !== undefined && old.until > root.until;
   if (isKept) warnings.push(`the hosts keep their root, which lasts until ${timeText(old.until)}`);
-  if (storedEncoding(key, stored) === 'legacy')
-    warnings.push(
-      isKept
-        ? `do not distribute this root, because the hosts still issue certificates for the invalid name constraints of theirs; run \`bzzz cert ca ${key.name} --days 7305\` to replace it`
-        : 'this root has corrected name constraints; before you distribute it, run `bzzz cert renew FILE --force` for each certificate that has an IPv4 address as its common name and no DNS name',
-    );
+  if (hasLegacyRoot(key, stored)) warnings.push(correctedRootWarning(key.name, isKept));
   return { root, message: certificateMessage(key, root), warnings };
 }
 
