@@ -7,8 +7,9 @@
 import { spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
+import type { ClusterId } from '../../src/base/brands.ts';
+import { readState } from '../../src/mpc/keys/key-rows.ts';
 import { dataDirPaths } from '../../src/storage/datadir-paths.ts';
-import { formatFile, readFormat } from '../../src/storage/format.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { DECRYPTION_SUITES, isDecryptionSuite, SUITES } from '../../src/threshold/suite-names.ts';
 import { withApprovals } from '../../test/support/approvals.ts';
@@ -18,7 +19,7 @@ import {
   type ExpectedCommand,
   SCRIPT_PROGRAMS,
 } from '../../test/support/archived-cluster.ts';
-import { until } from '../../test/support/cluster.ts';
+import { type TestNode, until } from '../../test/support/cluster.ts';
 import { progress } from '../program.ts';
 import { storeUndecidedWrite } from './undecided-write.ts';
 
@@ -208,24 +209,28 @@ async function createCluster(cluster: ArchivedCluster): Promise<void> {
   });
 }
 
-/**
- * Reshares a new key until its certificate is compacted. Only the data format shows that, so this
- * must precede all other data of format 5.
- */
+/** Reshares a new key until its certificate is compacted. */
 async function createCompactedKey(cluster: ArchivedCluster): Promise<void> {
   const founder = cluster.node(0);
   const holders = cluster.nodes.slice(0, DELEGATE);
   const participants = holders.map(({ peerId }) => peerId);
-  const isCompacted = async (): Promise<boolean> =>
-    (await readFormat(formatFile(dataDirPaths(founder.dataDir).db))) >= 5;
-  if (await isCompacted()) throw new Error('the data format no longer shows a compaction');
   await cluster.shell(0, 'bzzz key create compacted --threshold 2 --parties 3');
-  while (!(await isCompacted())) {
+  while (!(await hasCompactedKey(cluster.node(DELEGATE)))) {
     for (const threshold of [3, 2]) {
       const reshare = founder.post('/v1/keys/compacted/reshare', { threshold, participants });
       await withApprovals(holders, 'compacted', reshare);
     }
   }
+}
+
+/** Only the stored state shows a compaction, so this restarts the host. */
+async function hasCompactedKey(node: TestNode): Promise<boolean> {
+  const { clusterId } = await node.get<{ clusterId: ClusterId }>('/v1/status');
+  await node.kill('SIGTERM');
+  const store = await openStore(dataDirPaths(node.dataDir).db, 'existing');
+  const rows = await Array.fromAsync(store.root.sub('keys').entries('h/')).finally(store.close);
+  await node.start();
+  return rows.some(([, state]) => readState(state, { clusterId }).isCompacted);
 }
 
 /** Runs the setup commands, and returns the resulting roster. */
