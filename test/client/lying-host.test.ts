@@ -244,13 +244,12 @@ async function setUp() {
   const transports = {
     library: (route: string, body?: object) =>
       library().call(route as never, { path, body } as never),
-    async cli(route: string, json?: object) {
+    async cli(route: string, body?: object) {
       const silent = { write() {} };
       const io = { out: silent, err: silent, stdin: Readable.from([]), env };
       const context = new Context({}, new Map(), new AbortController().signal, io);
       const client = await context.client({ waitForStart: false });
-      const name = route.replaceAll(/\{(\w+)\}/g, ':$1');
-      return client.invoke(name as 'POST /v1/keys/:name/repair', { params: path, json } as never);
+      return client.invoke(route as 'POST /v1/keys', { path, body } as never);
     },
   };
   return { ...cluster, env, key, options, library, transports };

@@ -86,7 +86,7 @@ export async function confirmApproval(
     else if (loss) await confirmLoss(context, name, async () => loss);
     return id;
   }
-  const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
+  const session = await client.invoke('GET /v1/sessions/{id}', { path: { id } });
   const { sessionId, change } = session;
   // Other operators were quicker, so nothing is left to confirm.
   if (change?.state === 'done') return sessionId;

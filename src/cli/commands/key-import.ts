@@ -73,7 +73,7 @@ export async function importPrivateKey(
   const client = await context.client({ waitForStart: true });
   const names = await memberNames(context, client);
   context.inform(`splitting key ${name} among the holders...`);
-  const json = {
+  const body = {
     name,
     suite,
     ...fields,
@@ -81,7 +81,7 @@ export async function importPrivateKey(
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
   secret.wipe();
-  const request = client.invoke('POST /v1/keys/import-private', { json, timeoutMs: times.client });
+  const request = client.invoke('POST /v1/keys/import-private', { body, timeoutMs: times.client });
   const key = await whileRunning(context, client, `key ${name}`, request, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });

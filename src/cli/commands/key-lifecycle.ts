@@ -35,11 +35,10 @@ async function change(
   body: object,
 ): Promise<void> {
   const { client: timeoutMs, server } = context.sessionTimeouts();
-  const json = { ...body, ...(server === undefined ? {} : { timeoutMs: server }) };
   const client = await context.client({ waitForStart: true });
-  const request = client.invoke(`POST /v1/keys/:name/${verb}`, {
-    params: { name },
-    json,
+  const request = client.invoke(`POST /v1/keys/{name}/${verb}`, {
+    path: { name },
+    body: { ...body, timeoutMs: server },
     timeoutMs,
   });
   const waits = verb === 'reshare' || verb === 'rules';
@@ -57,7 +56,7 @@ async function change(
 
 async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start'): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const key = await client.invoke(`POST /v1/keys/:name/${verb}`, { params: { name } });
+  const key = await client.invoke(`POST /v1/keys/{name}/${verb}`, { path: { name } });
   await printKey(context, client, key);
   const { threshold, parties } = key;
   if (verb === 'stop' && parties.length > threshold) {

@@ -188,8 +188,8 @@ async function reportWaitingRemovals(
 /** @returns the exit code. */
 async function deny(context: Context, hosts: Hosts, reason: string): Promise<number> {
   const { client, value: view } = await denyOnAll(context, async (one) => {
-    const params = { id: (await fetchPlan(one, hosts)).id };
-    return one.invoke('POST /v1/replacements/:id/deny', { params, json: { reason } });
+    const path = { id: (await fetchPlan(one, hosts)).id };
+    return one.invoke('POST /v1/replacements/{id}/deny', { path, body: { reason } });
   });
   await show(context, client, view, resultText);
   const some = (...states: readonly string[]): boolean =>
@@ -268,7 +268,7 @@ async function approve(
   }
   await requireName(context, yes, { text: '', subject: 'old host', names: [typed.old] });
   const { keys, additions } = plan;
-  const json = {
+  const body = {
     changes: keys.flatMap(({ changes }) => changes),
     additions,
     reason,
@@ -276,12 +276,12 @@ async function approve(
   };
   const view = await withHandover(context, (call) =>
     plan.requested
-      ? client.invoke('POST /v1/replacements/:id/approve', {
+      ? client.invoke('POST /v1/replacements/{id}/approve', {
           ...call,
-          params: { id: plan.id },
-          json,
+          path: { id: plan.id },
+          body,
         })
-      : client.invoke('POST /v1/replacements', { ...call, json: { ...json, ...hostsOf(plan) } }),
+      : client.invoke('POST /v1/replacements', { ...call, body: { ...body, ...hostsOf(plan) } }),
   );
   if (!isSilent && view.keys.some(({ state }) => state === 'approval'))
     context.io.err.write(`other operators approve with: ${commandText(view, known)}\n`);

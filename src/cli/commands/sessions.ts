@@ -50,7 +50,7 @@ async function hostOf(context: Context, id: string): Promise<ControlClient> {
   const clients = await allHosts(context);
   if (clients.length === 1) return context.client({ waitForStart: true });
   const all = await askAll(context, clients, async (client) => {
-    const { initiator } = await client.invoke('GET /v1/sessions/:id', { params: { id } });
+    const { initiator } = await client.invoke('GET /v1/sessions/{id}', { path: { id } });
     return initiator === (await client.invoke('GET /v1/status')).peerId;
   });
   return (all.find(({ value }) => value) ?? all[0]).client;
@@ -134,7 +134,7 @@ async function inspect(context: Context, id: string, out: string | undefined): P
   if (user && pending) return user.show(pending, out);
   if (out !== undefined) throw onlyForUsers('--out');
   const client = await hostOf(context, id);
-  const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
+  const session = await client.invoke('GET /v1/sessions/{id}', { path: { id } });
   await show(context, client, user ? forUser(session) : session);
 }
 
@@ -143,7 +143,7 @@ async function cancel(context: Context, id: string): Promise<void> {
   const pending = await user?.find(id);
   if (user && pending) return user.deny(pending, id, 'canceled');
   const client = await hostOf(context, id);
-  const session = await client.invoke('POST /v1/sessions/:id/cancel', { params: { id } });
+  const session = await client.invoke('POST /v1/sessions/{id}/cancel', { path: { id } });
   const isOwn = async (): Promise<boolean> =>
     session.initiator === (await client.invoke('GET /v1/status')).peerId;
   // A key generation needs every holder, so one withdrawal ends it.
@@ -161,8 +161,8 @@ async function deny(context: Context, id: string, reason: string): Promise<void>
   const user = await userApprovals(context);
   if (user) return user.deny(await user.get(id), id, reason);
   const client = await context.client({ waitForStart: true });
-  const call = { params: { id }, json: { reason } };
-  await show(context, client, await client.invoke('POST /v1/sessions/:id/deny', call));
+  const call = { path: { id }, body: { reason } };
+  await show(context, client, await client.invoke('POST /v1/sessions/{id}/deny', call));
 }
 
 async function approve(context: Context, id: string, options: ApproveOptions): Promise<void> {
@@ -170,9 +170,9 @@ async function approve(context: Context, id: string, options: ApproveOptions): P
   if (user) return user.approve(await user.get(id), id, options);
   if (options.file !== undefined) throw onlyForUsers('--file');
   const client = await context.client({ waitForStart: true });
-  const params = { id: await confirmApproval(context, client, id, options.yes) };
+  const path = { id: await confirmApproval(context, client, id, options.yes) };
   const query = { reason: options.reason };
-  const session = await client.invoke('POST /v1/sessions/:id/approve', { params, query });
+  const session = await client.invoke('POST /v1/sessions/{id}/approve', { path, query });
   const { change } = session;
   const isAgreed = change?.state === 'agreed' || change?.state === 'done';
   if (isAgreed && change.after === null) {

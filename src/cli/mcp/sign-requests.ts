@@ -148,7 +148,7 @@ export class McpSignRequests {
       request.isSent = true;
       try {
         return await this.#client.until(withdraw.signal).invoke('POST /v1/sign', {
-          json: { ...input, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
+          body: { ...input, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
           timeoutMs: LIMITS.signRequestMs + SLACK_MS,
         });
       } finally {

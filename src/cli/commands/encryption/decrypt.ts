@@ -76,7 +76,7 @@ function remoteKey(
         }));
         const { fileKey } = await askHolders(context, key, client, shares, (serverMs, timeoutMs) =>
           client.invoke('POST /v1/decrypt/age', {
-            json: { key: nameOrId, identity, stanzas, timeoutMs: serverMs },
+            body: { key: nameOrId, identity, stanzas, timeoutMs: serverMs },
             timeoutMs,
           }),
         );
@@ -92,7 +92,7 @@ function remoteKey(
       };
       const { plaintext } = await askHolders(context, key, client, [U], (serverMs, timeoutMs) =>
         client.invoke('POST /v1/decrypt', {
-          json: { key: nameOrId, ...json, timeoutMs: serverMs },
+          body: { key: nameOrId, ...json, timeoutMs: serverMs },
           timeoutMs,
         }),
       );

@@ -141,7 +141,7 @@ export async function gitSign(context: Context, argv: readonly string[]): Promis
   const digest = createHash('sha512').update(text).digest();
   const message = encodeSshSig({ namespace, hash: 'sha512', digest });
   const request = client.invoke('POST /v1/sign', {
-    json: {
+    body: {
       key: key.keyId,
       message: message.toBase64(),
       encoding: 'base64',

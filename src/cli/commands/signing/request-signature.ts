@@ -100,7 +100,7 @@ export async function requestSignature(
   const request = retryAcrossRestarts(context, waitMs, (server) => {
     const timeoutMs = server === undefined ? times.client : server + GRACE_MS;
     const call = body
-      ? { json: { ...body, meta, hash, path, timeoutMs: server } }
+      ? { body: { ...body, meta, hash, path, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
     // Sending a large message to the holders takes time. The daemon's heartbeat extends the timeout.
     const heartbeat = octets.length > LIMITS.signMessageBytes && { onProgress() {} };
