@@ -309,7 +309,7 @@ describe.skipIf(lacksSsh())('SSH with a P-256 key', () => {
 describe.skipIf(!hasOpenssl)('a TLS authority that loses hosts', () => {
   it('issues without one holder, and leaves its files unchanged without two', async () => {
     await cluster.node(2).kill();
-    expect(await type(ISSUE)).toContain('wiki.crt: OK');
+    expect(await type(CSR + ISSUE)).toContain('wiki.crt: OK');
     await cluster.node(1).kill();
     const before = read('tls.crl');
     await expect(type(`${REVOKE} wiki.crt --timeout 2s`)).rejects.toThrow(/-> [56]\n/);

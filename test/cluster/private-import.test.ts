@@ -62,7 +62,8 @@ describe.skipIf(lacksSsh() || lacks('age') || lacks('openssl'))('an imported pri
       `openssl ecparam -name prime256v1 -genkey | openssl ec -aes256 -passout 'pass:${PASSPHRASE}' -out old.key
       openssl req -x509 -key old.key -passin 'pass:${PASSPHRASE}' -subj /CN=Old -out old.crt
       openssl req -new -newkey ed25519 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr
-      openssl x509 -req -in wiki.csr -CA old.crt -CAkey old.key -passin 'pass:${PASSPHRASE}' -extfile <(echo subjectAltName=DNS:wiki.lab) -out wiki.crt
+      echo subjectAltName=DNS:wiki.lab > wiki.ext
+      openssl x509 -req -in wiki.csr -CA old.crt -CAkey old.key -passin 'pass:${PASSPHRASE}' -extfile wiki.ext -out wiki.crt
       printf '[ca]\\ndefault_ca=old\\n[old]\\ndatabase=index\\ndefault_md=sha256\\n' > old.cnf; touch index
       openssl ca -config old.cnf -gencrl -crldays 7 -cert old.crt -keyfile old.key -passin 'pass:${PASSPHRASE}' -out old.crl
       cat old.crt old.key | bzzz key import - --name old ${HOLDERS} --passphrase-file pass --allow 'x509:dns=*.lab,wildcard=no,max=90d,purpose=server'`,

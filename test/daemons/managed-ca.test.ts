@@ -97,7 +97,7 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
     };
     const putCopy = (name: string) => {
       save('copy.crl', listOf(name));
-      return json(`put ${listCopyAddress(old.key)} @copy.crl`);
+      return json(`put ${listCopyAddress(old.key)} --file @copy.crl`);
     };
     save('old.key', old.privateKey.export({ type: 'pkcs8', format: 'pem' }));
     save('old.crt', pemText('certificate', old.root()));
