@@ -444,3 +444,10 @@ export const keyEverywhere = ({ nodes }: TestCluster): Promise<void> =>
       return key !== undefined && key.status !== 'pending' && more.length === 0;
     }),
   );
+
+/** Moves a delegate's share out of its host, as `bzzz key share` does. */
+export function takeShare(party: TestNode['party'], name: string): string {
+  const { text, receipt } = party.lendShare(name);
+  party.settleShare(name, receipt, true);
+  return text;
+}

@@ -25,6 +25,7 @@ import {
   keyEverywhere,
   TestCluster,
   type TestNode,
+  takeShare,
   until,
 } from './cluster.ts';
 import { eventsOf, refusedBy } from './decryption-fixture.ts';
@@ -197,7 +198,7 @@ describe.each(FROST_SUITES)('%s', (suite) => {
     await keyEverywhere(cluster);
     const delegate = cluster.node(2);
     await until('the share is held', () => delegate.party.key(key).status === 'active');
-    const share = delegate.party.takeShare(key);
+    const share = takeShare(delegate.party, key);
     await cluster.kill(cluster.node(1));
     expect(isValid(await sign(delegate, 'm/0/7', { share }))).toBe(true);
   });

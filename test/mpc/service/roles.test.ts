@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { keyFromJson } from '../../../src/mpc/keys/key-package.ts';
 import { reveal } from '../../../src/threshold/secret.ts';
-import { forever, TestCluster, until } from './cluster.ts';
+import { forever, TestCluster, takeShare, until } from './cluster.ts';
 
 let cluster: TestCluster;
 const DELEGATE_MS = 1_500;
@@ -52,8 +52,8 @@ describe('delegates', () => {
     await known('shared', [0, 1, 2]);
     await until('held', () => status(2, 'shared') === 'active');
     const delegate = cluster.node(2);
-    const text = delegate.party.takeShare('shared');
-    expect(() => delegate.party.takeShare('shared')).toThrow(
+    const text = takeShare(delegate.party, 'shared');
+    expect(() => takeShare(delegate.party, 'shared')).toThrow(
       expect.objectContaining({ code: 'NOT_FOUND' }),
     );
     expect(status(2, 'shared')).toBe('public');
@@ -83,7 +83,7 @@ describe('delegates', () => {
         .some((k) => k.name === 'timed'),
     );
     await until('gone', () => status(2, 'timed') === 'public', DELEGATE_MS + 3_000);
-    expect(() => cluster.node(2).party.takeShare('timed')).toThrow(
+    expect(() => takeShare(cluster.node(2).party, 'timed')).toThrow(
       expect.objectContaining({ code: 'NOT_FOUND' }),
     );
     expect(cluster.node(2).events.map(({ kind }) => kind)).toContain('key.share-expired');
@@ -123,11 +123,11 @@ describe('delegates', () => {
         .some((k) => k.name === 'other'),
     );
     await until('active', () => status(2, 'other') === 'active');
-    const text = cluster.node(2).party.takeShare('other');
+    const text = takeShare(cluster.node(2).party, 'other');
     expect(await codeOf(sign(0, 'other', 'x', text))).toBe('BAD_REQUEST');
     expect(await codeOf(sign(2, 'timed', 'x', text))).toBe('BAD_REQUEST');
     expect(await codeOf(sign(2, 'other', 'x', '{}'))).toBe('BAD_MESSAGE');
-    expect(() => cluster.node(0).party.takeShare('other')).toThrow(
+    expect(() => takeShare(cluster.node(0).party, 'other')).toThrow(
       expect.objectContaining({ code: 'REFUSED_BY_POLICY' }),
     );
   });
@@ -160,7 +160,7 @@ describe('temporary parties', () => {
       cluster.node(at).party.changeKey({ key: 'brief' }, forever()),
     ).rejects.toMatchObject({ hint: expect.stringMatching(/^create a new key/) });
     expect((await sign(at, 'brief', 'now')).signers).toHaveLength(2);
-    expect(() => cluster.node(3).party.takeShare('brief')).toThrow(
+    expect(() => takeShare(cluster.node(3).party, 'brief')).toThrow(
       expect.objectContaining({ code: 'REFUSED_BY_POLICY' }),
     );
     await cluster.kill(cluster.node(3));

@@ -5,7 +5,7 @@ import { SigningSessions } from '../../../../../src/mpc/protocols/sign/sessions.
 import type { OtSetup } from '../../../../../src/threshold/dkls/ot-setup.ts';
 import { reveal, Secret } from '../../../../../src/threshold/secret.ts';
 import { must } from '../../../../threshold/dkls/parties.ts';
-import { forever, type TestNode, until } from '../../../service/cluster.ts';
+import { forever, type TestNode, takeShare, until } from '../../../service/cluster.ts';
 import { allSetUp, corruptRound, EcdsaCluster, KEY, keyAt, setupsOf, sign } from './fixture.ts';
 
 const DAY = 86_400_000;
@@ -22,7 +22,7 @@ describe('an ECDSA key with a delegate', { timeout: 120_000 }, () => {
     await until('the share', () =>
       party.keys().some((key) => key.name === name && key.status === 'active'),
     );
-    return party.takeShare(name);
+    return takeShare(party, name);
   }
 
   beforeAll(async () => {
@@ -73,7 +73,7 @@ describe('an ECDSA key with a delegate', { timeout: 120_000 }, () => {
   }
 
   it('exports the share once, in a file that is not a FROST key package', () => {
-    expect(() => delegate.party.takeShare(KEY)).toThrow(
+    expect(() => takeShare(delegate.party, KEY)).toThrow(
       expect.objectContaining(hinting('key reshare')),
     );
     expect(() => keyFromJson(share)).toThrow('unsupported ciphersuite');
