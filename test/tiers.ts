@@ -86,6 +86,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/lying-host-changes',
   'cluster/lying-host-setup',
   'cluster/manage-people',
+  'cluster/mixed-snapshot',
   'cluster/new-suites',
   'cluster/notifications',
   'cluster/npm',

@@ -118,9 +118,8 @@ const backupsEnded = (): BzzzError =>
 export function addBackupVerify(program: Command, act: Act): void {
   const backup = program.command('backup').description('Check existing host backups');
   // A file or a passphrase in place of the subcommand is a request for a new backup.
-  program.hook('preSubcommand', ({ args: [, word = 'help'] }, command) => {
-    if (command === backup && !['verify', 'help', '--help', '-h'].includes(word))
-      throw backupsEnded();
+  program.hook('preSubcommand', ({ args: [, word = '--help'] }, command) => {
+    if (command === backup && !['verify', '--help', '-h'].includes(word)) throw backupsEnded();
   });
   const verify = backup
     .command('verify')

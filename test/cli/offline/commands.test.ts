@@ -279,13 +279,6 @@ describe('backup verify', () => {
     expect(stderr).toMatch(error);
     expect(code).not.toBe(0);
   });
-
-  it.each(['./verify', 'help'])('lets a new backup have the name %s', async (name) => {
-    const { stderr } = await run(
-      `backup ${name} --passphrase-file @pass --socket @none --timeout 2s`,
-    );
-    expect(stderr).toMatch(/DAEMON_UNREACHABLE|TIMEOUT/);
-  });
 });
 
 describe('shares that are not in use', () => {

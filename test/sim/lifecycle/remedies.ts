@@ -118,8 +118,8 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
     case 'replace':
     case 'reshare':
       return replace(world, on.find((host) => !world.isFaulty(host)) ?? by, hosts);
-    case 'restore':
-      return onEach(
+    case 'restore': {
+      const isRestored = await onEach(
         hosts.filter(({ staysDown }) => staysDown),
         async (host) => {
           if (remedy.unlock && !world.snapshots.covers(host)) await world.snapshots.save(by);
@@ -127,6 +127,8 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
           return host.up;
         },
       );
+      return isRestored || (!remedy.unlock && recoverFromBackups(world, by));
+    }
     case 'recover-key':
       return remedy.unlock ? searchAndRecover(world, by, on) : recoverKey(world, on);
     case 'recover-roster':
