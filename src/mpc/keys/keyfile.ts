@@ -17,8 +17,8 @@ import { RESTORE_COMMANDS } from '../../base/hints.ts';
 import type { Random } from '../../base/ports.ts';
 import { readSecret } from '../../base/secret-file-shell.ts';
 import { passphraseCandidates } from '../legacy/passphrases.ts';
+import { passphraseOf } from '../passphrase.ts';
 import type { KdfParameters } from './kdf.ts';
-import { passphraseOf } from './passphrase.ts';
 import { KEY_BYTES, wipe } from './sharefile.ts';
 
 /** Maximum size of a passphrase file. */

@@ -6,7 +6,7 @@
  */
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import { encodingOf } from '../../base/file-text.ts';
-import { normalized, passphraseOf, withoutLineEnd } from '../keys/passphrase.ts';
+import { normalized, passphraseOf, withoutLineEnd } from '../passphrase.ts';
 
 /**
  * Returns the distinct byte strings that a passphrase file could mean, the most likely first.

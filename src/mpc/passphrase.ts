@@ -3,8 +3,8 @@
  * however an editor saved it, so it can be typed again from paper.
  * @module
  */
-import { utf8Bytes } from '../../base/bytes.ts';
-import { decodeText } from '../../base/file-text.ts';
+import { utf8Bytes } from '../base/bytes.ts';
+import { decodeText } from '../base/file-text.ts';
 
 /**
  * Returns the passphrase under which new data is encrypted: the normalized text (RFC 8265 §4.2 also
