@@ -394,6 +394,8 @@ const OWNER_ONLY = [
   'POST /v1/roster/recover',
   'POST /v1/roster/remove',
   'POST /v1/roster/rollback',
+  'POST /v1/sessions/:id/approve',
+  'POST /v1/sessions/:id/deny',
   'POST /v1/shutdown',
   'POST /v1/snapshot/kept',
   'POST /v1/tokens',

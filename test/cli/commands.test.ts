@@ -4,7 +4,6 @@ import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, stat, truncate, writeFile } from 'node:fs/promises';
-import { userInfo } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
@@ -457,8 +456,7 @@ describe('sign and verify', () => {
     await writeFile(file, '');
     await json(['sign', 'release', '--file', file, '--timeout', '1s']);
     const requestedBy = expect.stringMatching(/^(user \S+|owner)$/);
-    const users = expect.arrayContaining([userInfo().username]);
-    const caller = { requestedBy, users, operationId: expect.stringMatching(/^[0-9a-f]{32}$/) };
+    const caller = { requestedBy, operationId: expect.stringMatching(/^[0-9a-f]{32}$/) };
     expect(h.node.calls.map(([, request]) => request)).toEqual([
       { key: 'release', message: new TextEncoder().encode('hé'), fresh: false, ...caller },
       { key: 'release', message: bytes, fresh: false, ...caller },

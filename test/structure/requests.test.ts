@@ -274,7 +274,7 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
     'mpc/service/hostile',
     "cannot cancel, fetch or read another host's session",
   ],
-  [['mpc/decision'], 'mpc/service/approvers', 'only holders can report a decision'],
+  [['mpc/decision'], 'mpc/service/guard-changes', 'only holders can report a decision'],
   [
     ['mpc/certs'],
     'mpc/service/certificates',

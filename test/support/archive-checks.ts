@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { SessionResponse as Session } from '../../src/mpc/api/responses.ts';
 import { isDecryptionSuite } from '../../src/threshold/suite-names.ts';
-import { awaitPendingChange } from './approvals.ts';
+import { changesOf } from './approvals.ts';
 import { ArchivedCluster, type Expected, expectedOf, SCRIPT_PROGRAMS } from './archived-cluster.ts';
 import { until } from './cluster.ts';
 import { isMissing } from './signing-tools.ts';
@@ -157,9 +157,12 @@ export function testArchive(archive: string, options: ArchiveOptions = {}): void
     const { findings } = await kept.node(0).get<{ findings: { id: string }[] }>('/v1/doctor');
     expect(JSON.stringify(findings.find(({ id }) => id === 'key-unconverted'))).toContain(name);
     // These clusters have no users, so they omit --approvals.
-    const convert = ['key', 'rules', name, '--policy', 'auto', '--timeout', '2m'];
+    const convert = ['key', 'rules', name, '--policy', 'auto'];
     const approve = async (): Promise<unknown> => {
-      const { sessionId } = await awaitPendingChange(kept.node(1), name);
+      const { sessionId } = await until(
+        'the change arrives',
+        async () => (await changesOf(kept.node(1), name))[0],
+      );
       return kept.node(1).json(['session', 'approve', sessionId]);
     };
     await Promise.all([kept.node(0).json(convert), approve()]);

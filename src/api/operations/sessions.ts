@@ -86,7 +86,7 @@ const approveSession = operation({
   scope: 'owner',
   budget: API_BUDGETS.session,
   retry: 'if-unsent',
-  trust: { oneHost: 'action' },
+  trust: { oneHost: 'owner' },
   audit: 'session.approve',
   query: z.strictObject({
     reason: reasonSchema.optional().meta({ description: 'Reason to show to the requester' }),
@@ -103,7 +103,7 @@ const denySession = operation({
   scope: 'owner',
   budget: API_BUDGETS.session,
   retry: 'if-unsent',
-  trust: { oneHost: 'action' },
+  trust: { oneHost: 'owner' },
   audit: 'session.deny',
   whileStalled: true,
   body: denyRequest,

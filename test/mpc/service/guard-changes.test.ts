@@ -1,10 +1,13 @@
 /** Adding a guard, and keeping it through the changes of a key. */
+
 import { describe, expect, it, vi } from 'vitest';
 import { syncRpc } from '../../../src/access/replication/wire.ts';
 import { sha256 } from '../../../src/base/bytes.ts';
 import { configToJson } from '../../../src/mpc/ca-json.ts';
 import { requireListsToGuard } from '../../../src/mpc/changes/same-list.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
+import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
+import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
 import { Secret } from '../../../src/threshold/secret.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { refusedBy } from './decryption-fixture.ts';
@@ -227,4 +230,22 @@ it("refuses to import a user's SSH key", async () => {
     a.party.importPrivateKey(request, new Secret(sha256(`user ${name}`)), forever());
   await expect(importKeyOf('root')).rejects.toThrow('cannot import the SSH key of user root');
   await importKeyOf('stranger');
+});
+
+it('only holders can report a decision', async () => {
+  const { a, b, c, d } = await start(undefined, {}, { consents: () => false });
+  const failed = rules(a, { limits: { perMinute: 9 } }).catch((error: unknown) => error);
+  await until('both are asked', () => [b, c].every(({ party }) => party.pendingApprovals === 1));
+  const id = b.party.sessions.waiting()[0]!.sessionId;
+  const report = decisionMessage.encode({ v: 1, id, state: 'approved', by: 'owner', reason: '' });
+  await d.deps.direct.send(a.peerId, TOPICS.decision, report);
+  await b.party.sessions.deny(id, 'untested', 'user alice');
+  await c.party.sessions.deny(id, '', 'user bob');
+  await failed;
+  await expect
+    .poll(() => a.party.sessions.get(id).decisions)
+    .toEqual([
+      { peerId: b.peerId, state: 'denied', by: 'user alice', reason: 'untested' },
+      { peerId: c.peerId, state: 'denied', by: 'user bob' },
+    ]);
 });

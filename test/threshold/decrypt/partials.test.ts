@@ -174,7 +174,7 @@ describe("the requester's tally", () => {
     expect(() => tally.outcome(at(1), DEADLINE)).toThrow(
       expect.objectContaining({
         code: 'SESSION_FAILED',
-        details: { culprits: [a, b], waitingFor: [] },
+        details: { culprits: [a, b] },
       }),
     );
   });
@@ -234,16 +234,16 @@ describe("the requester's tally", () => {
     );
   });
 
-  it('polls waiting and busy holders every second, until the deadline', () => {
+  it('polls busy holders, and those that wait for their operator, until too few were available for too long', () => {
     const tally = asked();
     tally.record(a, answer(1), at(0));
     tally.record(b, { type: 'waiting' }, at(0));
     tally.record(c, new BzzzError('BUSY', 'busy'), at(0));
     expect(tally.takeDue(at(999), new Set([a, b, c]))).toEqual([]);
     expect(tally.takeDue(at(1_000), new Set([a, b, c]))).toEqual([b, c]);
-    expect(tally.outcome(at(DEADLINE - 1), DEADLINE)).toBeUndefined();
-    expect(() => tally.outcome(at(DEADLINE), DEADLINE)).toThrow(
-      expect.objectContaining({ code: 'TIMEOUT', details: { culprits: [], waitingFor: [b] } }),
+    expect(tally.outcome(at(9_999), DEADLINE)).toBeUndefined();
+    expect(() => tally.outcome(at(10_000), DEADLINE)).toThrow(
+      expect.objectContaining({ code: 'INSUFFICIENT_PARTIES' }),
     );
   });
 });
