@@ -76,7 +76,7 @@ export interface ParsedMessage {
 }
 
 /** The kinds of request that approvers and policy programs see: message formats, and decryption. */
-export const REQUEST_FORMS = [...MESSAGE_FORMATS, 'decrypt'] as const;
+const REQUEST_FORMS = [...MESSAGE_FORMATS, 'decrypt'] as const;
 
 export interface RequestSummary extends Omit<ParsedMessage, 'form'> {
   readonly form: (typeof REQUEST_FORMS)[number];
