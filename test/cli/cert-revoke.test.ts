@@ -50,24 +50,20 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, 
     until: (): unknown => clientOf(host),
     witnesses: async (): Promise<unknown> => hosts,
     allHosts: (): unknown => hosts,
-    unchecked(route: string, { path, body, ...input }: { path?: object; body?: object } = {}) {
-      const call = { ...input, params: path, json: body };
-      return this.invoke(route.replaceAll(/\{(\w+)\}/g, ':$1') as never, call);
+    unchecked(route: string, input?: object) {
+      return this.invoke(route, input);
     },
-    async invoke(
-      route: keyof RouteTable,
-      input: { json?: object | undefined; query?: object } = {},
-    ) {
+    async invoke(route: string, { path, ...input }: { path?: object; body?: object } = {}) {
       if (host === a && lies.has(route)) return lies.get(route);
       if (!host.handlers) throw new BzzzError('DAEMON_UNREACHABLE', 'connection refused');
       if (route === 'GET /v1/keys') return [view];
-      if (route === 'GET /v1/keys/:name') return view;
+      if (route === 'GET /v1/keys/{name}') return view;
       if (route === 'GET /v1/roster') return { members: [...members.values()], removed: [] };
-      const { operation } = ROUTES[route]!;
+      const { operation } = ROUTES[route.replaceAll(/\{(\w+)\}/g, ':$1') as keyof RouteTable]!;
       const roster = { status: 'member', view: { members } };
       const node = { authorities: host.authorities, party: { findKey: () => view }, roster };
-      const body = operation.body?.parse(input.json);
-      const call = { ...input, body, caller: 'login ada', signal: NEVER } as Call;
+      const body = operation.body?.parse(input.body);
+      const call = { ...input, params: path, body, caller: 'login ada', signal: NEVER } as Call;
       return operation.run({ node, clock: host.deps.clock }, call);
     },
   });
@@ -103,13 +99,13 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number, 
       return signer.signed(ca.format.listMessage(nextList(a.lists, key, from, serials)));
     },
     claimSuccess(list: Uint8Array) {
-      lies.set('POST /v1/ca/:key/revoke', {
+      lies.set('POST /v1/ca/{key}/revoke', {
         list: list.toBase64(),
         added: [],
         unknown: [],
         lacking: [],
       });
-      lies.set('POST /v1/ca/:key/lists', { floor: '0' });
+      lies.set('POST /v1/ca/{key}/lists', { floor: '0' });
     },
     /** Makes `a` tell its peers that a serial is that of a client certificate of the user. */
     frame(serial: string, user = 'bob') {
@@ -442,7 +438,7 @@ describe('the removal of a user', () => {
     const { lies, issue, remove, revoked } = await setUp();
     const serial = await issue('bob');
     lies.set('GET /v1/keys', []);
-    lies.set('GET /v1/ca/:key/certificates', {
+    lies.set('GET /v1/ca/{key}/certificates', {
       entries: [],
       next: null,
       silent: [],
@@ -484,7 +480,7 @@ describe('the removal of a user', () => {
     const [from, until] = [real!.from, real!.until].map((ms) => new Date(ms).toISOString());
     const entries = [{ ...real, from, until, role: 'client', state: 'valid', isDisputed: false }];
     const page = { entries, next: null, silent: [], isComplete: true };
-    lies.set('GET /v1/ca/:key/certificates', page);
+    lies.set('GET /v1/ca/{key}/certificates', page);
     // This is the effect of feeding them more rows than a client accepts.
     for (const { ca } of [b, c]) ca.search = () => Promise.reject(new BzzzError('TOO_LARGE', ''));
     const { problems } = await remove('bob');

@@ -124,7 +124,7 @@ it('a stream learns the name of a host that joins later', async () => {
   const client = new ControlClient({ socketPath: h.path, timeoutMs: 10_000 });
   const roster = h.node.roster();
   const invoke = vi.spyOn(client, 'invoke');
-  invoke.mockResolvedValueOnce({ ...roster, members: roster.members.slice(0, 1) });
+  invoke.mockResolvedValueOnce({ ...roster, members: roster.members.slice(0, 1) } as never);
   const namesIn = streamNames(context, client);
   const nameOfB = async (): Promise<string> => (await namesIn({ peer: PEER_B }))(PEER_B);
   expect(await nameOfB()).toBe('12D3KooW..TsMz9n');

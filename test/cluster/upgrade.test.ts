@@ -78,7 +78,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
   function post<T>(node: TestNode, path: string, body: object): Promise<T> {
     const json = { ...(path === '/v1/keys' && { guard: null }), ...body, timeoutMs: TIMEOUT_MS };
     const route = `POST ${path}` as 'POST /v1/keys';
-    return node.control(2 * TIMEOUT_MS).invoke(route, { json } as never) as Promise<T>;
+    return node.control(2 * TIMEOUT_MS).invoke(route, { body: json } as never) as Promise<T>;
   }
 
   /** Waits until every running host reports the expected state of every key. */

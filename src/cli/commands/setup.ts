@@ -46,8 +46,8 @@ async function init(context: Context, options: ChoiceOptions): Promise<void> {
   if (daemon !== undefined) {
     // Send only what was given explicitly. The daemon uses its own settings for the rest.
     const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
-    const json = { cluster: config.cluster, nodeName, ...choices };
-    made = await daemon.invoke('POST /v1/setup/init', { json });
+    const body = { cluster: config.cluster, nodeName, ...choices };
+    made = await daemon.invoke('POST /v1/setup/init', { body });
     if (choices.admins && made.created) await waitUntilHardened(daemon, context.signal);
   } else {
     if (config.cluster === undefined) {
@@ -125,7 +125,7 @@ async function join(context: Context, given: string, options: ChoiceOptions): Pr
       : ((await daemonToSetUp(context)) ?? (admins && (await ownDaemon(context))));
   const { running, ...joined } = await (daemon === undefined
     ? joinOffline(context, text, choices)
-    : daemon.invoke('POST /v1/setup/join', { json: { invitation: text, ...choices } }));
+    : daemon.invoke('POST /v1/setup/join', { body: { invitation: text, ...choices } }));
   const isMember = running === 'member';
   context.result(
     joined,
@@ -324,11 +324,11 @@ const limitsOf = ({ role, ttl, hosts }: InviteOptions) => ({
 
 async function invite(context: Context, options: InviteOptions): Promise<void> {
   const { hosts, out } = options;
-  const json = { ...limitsOf(options), noVoter: !options.voter };
+  const body = { ...limitsOf(options), noVoter: !options.voter };
   if (out !== undefined) await requireSafeOverwrite(context, out, isInvitation, { force: true });
   const client = await context.client({ waitForStart: true });
   await (await import('./earlier-invitations.ts')).reviewInvitations(context, client);
-  const issue = (host: typeof client) => host.invoke('POST /v1/invitations', { json });
+  const issue = (host: typeof client) => host.invoke('POST /v1/invitations', { body });
   const invited = (await distrustsHosts(client))
     ? await (await import('./host-requests.ts')).inviteOnAny(context, issue)
     : await issue(client);
@@ -520,7 +520,7 @@ Both hosts must be online for each join.`,
         const client = await context.client({ waitForStart: true });
         const done = (await distrustsHosts(client))
           ? await (await import('./host-requests.ts')).revokeOnAll(context, id)
-          : await client.invoke('DELETE /v1/invitations/:id', { params: { id } });
+          : await client.invoke('DELETE /v1/invitations/{id}', { path: { id } });
         context.result(done, (d) =>
           fields([[d.isApprovalOnly ? 'approval withdrawn' : 'revoked', d.revoked]]),
         );

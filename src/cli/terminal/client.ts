@@ -50,15 +50,7 @@ import type { WatchedVersion } from '../../ucxl/versions/queries/watch.ts';
 import type { Attempt, Failover } from './failover.ts';
 import { LocalDaemon, type LocalOptions } from './local-daemon.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
-import type {
-  ClientCall,
-  ColonArgs,
-  ColonName,
-  ColonResult,
-  OnProgress,
-  RouteArgs,
-  RouteName,
-} from './routes.ts';
+import type { ClientCall, OnProgress, RouteArgs, RouteName } from './routes.ts';
 
 export interface ClientOptions extends LocalOptions {
   /** A remote daemon to use instead of the socket. */
@@ -214,12 +206,10 @@ export class ControlClient implements HostClient {
    * @returns the JSON response. Record routes wrap their result in an envelope, which is removed.
    * @throws the daemon's error; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT, INTERRUPTED.
    */
-  invoke<R extends RouteName>(route: R, ...input: RouteArgs<R>): Promise<Routes[R]['result']>;
-  invoke<Name extends ColonName>(name: Name, ...input: ColonArgs<Name>): Promise<ColonResult<Name>>;
-  async invoke(name: string, given?: object): Promise<unknown> {
-    const { params, json, ...rest } = Object(given);
-    const route = name.replaceAll(/:(\w+)/g, '{$1}') as RouteName;
-    const input = { path: params, body: json, ...rest };
+  async invoke<R extends RouteName>(
+    route: R,
+    ...[input]: RouteArgs<R>
+  ): Promise<Routes[R]['result']> {
     const isSign = route === 'POST /v1/sign';
     const send = async (request: object, key?: PinnedKey): Promise<unknown> => {
       if (isSign) return this.#sign(request, key);
@@ -228,13 +218,13 @@ export class ControlClient implements HostClient {
       const { runCheck } = await import('../../client/checks/checks.ts');
       return runCheck(this, route, request as never);
     };
-    return sendKeyRequest(this, route, input, async (request) => {
+    return sendKeyRequest(this, route, input ?? {}, async (request) => {
       if (this.login === undefined || keyFieldOf(route) === undefined) return send(request);
       const { withPinnedKey } = await import('../../client/checks/pinned-request.ts');
       const timeoutMs = Math.min(WITNESS_MS, this.#limitMs({}));
       const lookup = isChecked(route) ? {} : { mayFallBack: true, isIdEnough: true, timeoutMs };
       return withPinnedKey(this, route, request, send, lookup);
-    });
+    }) as Promise<Routes[R]['result']>;
   }
 
   async #sign(

@@ -3,8 +3,6 @@
  * @module
  */
 import type { IncomingMessage } from 'node:http';
-import type { z } from 'zod';
-import type { Operations } from '../../api/routes.ts';
 import type { Upload } from '../../client/node/http-host.ts';
 import type { QueryValues } from '../../client/responses.ts';
 import type { RouteInput as LibraryInput, Routes } from '../../client/types.ts';
@@ -35,6 +33,7 @@ export type RouteInput<R extends RouteName> = Omit<
 > &
   Omit<ClientCall, 'query' | 'json' | 'onHeaders'> & {
     readonly body?: Routes[R] extends { body?: infer Body } ? Unvalidated<Body> : never;
+    /** These are the names that `ClientCall` and the daemon use for `body` and `path`. */
     readonly json?: never;
     readonly params?: never;
   };
@@ -50,41 +49,3 @@ type Unvalidated<T> = T extends string
   : {
       readonly [K in keyof T]: Unvalidated<T[K]> | (object extends Pick<T, K> ? undefined : never);
     };
-
-// The daemon's spelling, for the commands that still use it.
-
-export type ColonName = keyof Operations;
-export type ColonResult<Name extends ColonName> = Awaited<ReturnType<Operations[Name]['run']>>;
-
-export type ColonInput<Name extends ColonName> = PathParams<ParamNames<Name>> & {
-  readonly query?: {
-    readonly [K in keyof InputOf<Operations[Name]['query']>]?:
-      | string
-      | number
-      | boolean
-      | undefined;
-  };
-  readonly json?: Unvalidated<InputOf<Operations[Name]['body']>>;
-  /** A binary body, in place of `json`. */
-  readonly octets?: Uint8Array | Upload;
-  readonly headers?: Readonly<Record<string, string>> | undefined;
-  readonly onProgress?: OnProgress;
-  readonly timeoutMs?: number;
-};
-
-/** The input is optional unless the path has parameters. */
-export type ColonArgs<Name extends ColonName> = [ParamNames<Name>] extends [never]
-  ? [input?: ColonInput<Name>]
-  : [input: ColonInput<Name>];
-
-type InputOf<Schema> = Schema extends z.ZodType ? z.input<Schema> : never;
-
-type ParamNames<Path extends string> = Path extends `${string}:${infer Rest}`
-  ? Rest extends `${infer Param}/${infer Tail}`
-    ? Param | ParamNames<Tail>
-    : Rest
-  : never;
-
-type PathParams<Names extends string> = [Names] extends [never]
-  ? { readonly params?: undefined }
-  : { readonly params: Readonly<Record<Names, string>> };

@@ -156,9 +156,9 @@ async function propose(
   allow: readonly string[],
 ) {
   const times = context.sessionTimeouts();
-  const request = client.invoke('POST /v1/ca/:key/adopt', {
-    params: { key: key.keyId },
-    json: { ca: caToJson(key.ca), allow, timeoutMs: times.server },
+  const request = client.invoke('POST /v1/ca/{key}/adopt', {
+    path: { key: key.keyId },
+    body: { ca: caToJson(key.ca), allow, timeoutMs: times.server },
     timeoutMs: times.client,
   });
   return whileAwaitingConsent(context, client, key.keyId, request).catch((thrown: unknown) => {
@@ -176,9 +176,9 @@ async function upload(
   issued: readonly Uint8Array[],
 ) {
   const send = (verb: 'chain' | 'import', all: readonly Uint8Array[]) =>
-    client.invoke(`POST /v1/ca/:key/${verb}`, {
-      params: { key: key.keyId },
-      json: { certificates: all.map((one) => one.toBase64()) },
+    client.invoke(`POST /v1/ca/{key}/${verb}`, {
+      path: { key: key.keyId },
+      body: { certificates: all.map((one) => one.toBase64()) },
     });
   if (chain !== undefined) await send('chain', chain.certificates);
   const largest = issued.reduce((most, { length }) => Math.max(most, length), 1);
@@ -222,8 +222,8 @@ export async function adopt(
   const latest =
     UPDATES_LIST_COPY && isX509Key(key) ? (await readClusterCopy(client, key)).lists : [];
   for (const { encoded } of [...adoption.lists, ...latest]) {
-    const json = { list: encoded.toBase64() };
-    await client.invoke('POST /v1/ca/:key/lists', { params: { key: key.keyId }, json });
+    const body = { list: encoded.toBase64() };
+    await client.invoke('POST /v1/ca/{key}/lists', { path: { key: key.keyId }, body });
   }
   // The chain follows the lists, because holders sign no list until they have it.
   await upload(client, adoption, issued);

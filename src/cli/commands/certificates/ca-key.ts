@@ -31,7 +31,7 @@ export async function findCaKey(context: Context, key: string, meta?: string): P
   const request = { key, meta: checkMeta(meta) };
   signTimeouts(context);
   const client = await context.client({ waitForStart: true });
-  const view = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
+  const view = await client.invoke('GET /v1/keys/{name}', { path: { name: key } });
   const { name, suite } = view;
   // The name becomes the default path of the certificate.
   if (String(name).includes('/'))

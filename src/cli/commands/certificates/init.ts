@@ -21,7 +21,7 @@ export type InitOptions = Partial<NewKeyOptions> & Omit<NewCa, 'name'> & { reado
 export async function init(context: Context, name: string, options: InitOptions): Promise<void> {
   const { names, principals, max, acme, challenges, wildcards, subject, url, suite } = options;
   const times = context.sessionTimeouts();
-  const json = {
+  const body = {
     ...{ name, names, principals, max, acme, challenges, wildcards, subject, url, suite },
     nameConstraints: options.nameConstraints,
     ...optionalKeyFields(options),
@@ -29,7 +29,7 @@ export async function init(context: Context, name: string, options: InitOptions)
       options.threshold === undefined ? undefined : parseInteger('--threshold', options.threshold),
     timeoutMs: times.server,
   };
-  const plan = planCa(json);
+  const plan = planCa(body);
   const isSsh = plan.ca.kind === 'ssh';
   const out = options.out ?? `${name}.${isSsh ? 'pub' : 'crt'}`;
   const client = await context.client({ waitForStart: true });
@@ -37,10 +37,10 @@ export async function init(context: Context, name: string, options: InitOptions)
   let write = await openCaOutput(context, out, plan.ca.kind, existing);
 
   context.inform(`creating CA ${name} with the other holders...`);
-  const request = client.invoke('POST /v1/ca', { json, timeoutMs: times.client });
+  const request = client.invoke('POST /v1/ca', { body, timeoutMs: times.client });
   const created = await whileEnrolling(context, client, name, request);
   const { keyId, publicKey } = created;
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name: keyId } });
+  const key = await client.invoke('GET /v1/keys/{name}', { path: { name: keyId } });
   // The host could have named the key of any file, to have that file replaced.
   if (existing && existing.publicKey !== publicKey)
     write = await openCaOutput(context, out, plan.ca.kind, created);

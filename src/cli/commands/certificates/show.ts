@@ -25,7 +25,7 @@ import { keyOfView } from './managed.ts';
 import { openOutput, printSummary, type Summary } from './x509-files.ts';
 
 export const confirmedCa = (client: ControlClient, key: string): Promise<AuthorityView> =>
-  client.invoke('GET /v1/ca/:key', { params: { key } });
+  client.invoke('GET /v1/ca/{key}', { path: { key } });
 
 /**
  * Returns the file that clients trust, and the facts to print.
