@@ -1,6 +1,6 @@
 /**
  * The *link*, with which a user logs in for the first time: `bzzz-link1.` and base64url. It is not
- * secret, but it must arrive unaltered, because it has the hosts' TLS pins.
+ * secret, but it must arrive unaltered, because it has the hosts' TLS key hashes.
  * @module
  */
 import { z } from 'zod';

@@ -68,8 +68,8 @@ export function checkList(list: AccessList): void {
   }
   checkPrefixes(list);
   if (quorum < 1 || quorum > ACCESS_LIMITS.listSignatures) {
-    const hint = `specify a quorum between 1 and ${ACCESS_LIMITS.listSignatures}`;
-    throw invalid(`invalid quorum: ${quorum}`, hint);
+    const hint = `specify a number between 1 and ${ACCESS_LIMITS.listSignatures}`;
+    throw invalid(`invalid number of required signers: ${quorum}`, hint);
   }
   if (users.filter(maySignLists).length < quorum) {
     throw invalid(

@@ -101,7 +101,7 @@ export class Witness {
     if (seals[0] === undefined) return;
     const { signer } = openCheckpoint(clusterId, seals[0]);
     if (signer === from || signer === self || !isMember(signer))
-      throw new BzzzError('BAD_MESSAGE', `${from} cannot be a witness of the log of ${signer}`);
+      throw new BzzzError('BAD_MESSAGE', `${from} cannot keep checkpoints of the log of ${signer}`);
     const [oldest] = await this.#load(signer);
     const before = oldest ? openCheckpoint(clusterId, oldest.checkpoint).seq : Infinity;
     const inherited = await this.#inherited(signer);

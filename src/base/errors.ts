@@ -260,8 +260,7 @@ export const ERRORS = {
     'run `bzzz invite` on a voter of this cluster to create a new invitation',
   ]),
   WRONG_PASSPHRASE: kind(7, 403, [
-    'the file was encrypted with a different passphrase; data from release 0.4 or earlier also ' +
-      'needs the white space that its passphrase had',
+    'the file was encrypted with a different passphrase, or one with other white space',
     'check that BZZZ_KEY_PASSPHRASE_FILE points to the correct file',
   ]),
   UNAUTHORISED: kind(7, 403, [

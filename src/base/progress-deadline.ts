@@ -60,14 +60,14 @@ export function progressDeadline(
   };
 }
 
-const SLOW_HINT = 'check the network link and the disks at both ends, and try again';
+const SLOW_HINT = 'check the network and the disks at both ends, and try again';
 
 /** The `why` and the `hint` of another error that a slow transfer has caused. */
 export const slowTransfer = (bytesPerSecond: number): { why: string; hint: string } =>
   bytesPerSecond === 0
     ? {
         why: `the transfer is too slow or the other host is not responding: 0 B/s, and it needs at least ${sizeText(MIN_BYTES_PER_SECOND)}/s`,
-        hint: 'check `bzzz peers` and the network link, and try again',
+        hint: 'check `bzzz peers` and the network, and try again',
       }
     : {
         why: `the transfer is too slow: ${sizeText(bytesPerSecond)}/s, and it needs at least ${sizeText(MIN_BYTES_PER_SECOND)}/s`,

@@ -38,7 +38,7 @@ export function downloadTimeout(
       onTimeout(
         new BzzzError('TIMEOUT', `the download made no progress for ${ms} ms`, {
           why: `the transfer is too slow or has stalled: ${sizeText(bytesPerSecond)}/s on average`,
-          hint: 'check the host and the network link, or increase the timeout',
+          hint: 'check the host and the network, or increase the timeout',
           details: { bytesPerSecond },
         }),
       );

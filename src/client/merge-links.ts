@@ -46,7 +46,7 @@ function hostDifferences(first: Link, second: Link, host: HostAddress): string[]
   if (!one || !other) return [`only the ${one ? 'first' : 'second'} link has ${label}`];
   return [
     ...differ(`the name of ${host.peerId}`, one.name, other.name),
-    ...differ(`the TLS pin of ${host.name}`, one.pin, other.pin),
+    ...differ(`the TLS key of ${host.name}`, one.pin, other.pin),
   ];
 }
 

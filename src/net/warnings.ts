@@ -50,14 +50,14 @@ export function networkWarnings(network: WarningSources): readonly Warning[] {
   });
   for (const peer of network.peering.slowHandshakes()) {
     const what = `${nameOf(peer)} accepts connections but is too slow to complete the handshake`;
-    out.push(warning('slow-handshake', what, 'check its load and network link'));
+    out.push(warning('slow-handshake', what, 'check its load and network'));
   }
   for (const { peerId, slow } of peers) {
     if (slow === undefined) continue;
     const name = nameOf(peerId);
     const times = `requests take ${Math.round(slow.latencyMs)} ms there and ${Math.round(slow.othersMs)} ms on other hosts`;
     const what = `${name} is slow: ${times}, so this host avoids it where it can`;
-    const fix = run('bzzz doctor', ` on ${name}, and check its disk, CPU load and network link`);
+    const fix = run('bzzz doctor', ` on ${name}, and check its disk, CPU load and network`);
     out.push(warning('slow-host', what, fix));
   }
   for (const { peerId, connected, announcement } of peers) {

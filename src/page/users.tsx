@@ -141,7 +141,7 @@ function ListState({ of }: { readonly of: Access }): JSX.Element {
           'Not confirmed by': joinNames(others.map(({ peerId }) => nameOf(peerId))),
         }}
       />
-      {/* The link itself is not shown, because this one host could forge its TLS pins. */}
+      {/* The link itself is not shown, because this one host could forge its TLS key hashes. */}
       <p class="soft">
         To print the link with which users log in, run this on your own machine, or on two hosts:
       </p>

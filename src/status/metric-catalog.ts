@@ -7,7 +7,7 @@ import { type MetricsInput, prometheusText } from './metrics.ts';
 
 /** Includes a sample of every metric. */
 export const SAMPLE: MetricsInput = {
-  version: '0.1.0',
+  version: 'VERSION',
   backends: [
     {
       component: 'dht',

@@ -66,7 +66,7 @@ describe('an access list', () => {
   it('keeps a quorum of administrators who can sign', () => {
     for (const second of [dev2, { ...lead2, expires: 1 }, { ...oidc({}), admin: true }])
       expect(() => firstList([lead1, second], { quorum: 2 })).toThrow('at least 2 administrators');
-    expect(() => firstList([lead1], { quorum: 0 })).toThrow('invalid quorum');
+    expect(() => firstList([lead1], { quorum: 0 })).toThrow('invalid number of required signers');
   });
 
   it('has room for 400 users, and refuses 600', () => {

@@ -212,7 +212,7 @@ describe('the one-time code', () => {
   it('is printed with instructions, for a browser that cannot read the file', async () => {
     const { printed, stop } = await startOnDesktop();
     await stop();
-    expect(printed.err).toContain('paste this link into your browser');
+    expect(printed.err).toContain('paste this URL into your browser');
   });
 
   it('works once, and the terminal warns once when it is presented again', async () => {

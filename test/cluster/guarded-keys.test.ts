@@ -202,7 +202,9 @@ it('creates a key with approvals, and removes its guard', async () => {
   const { stdout } = await honest[0].cli(
     'key create team --threshold 2 --parties 3 --approvals 2'.split(' '),
   );
-  expect(stdout).toMatch(/2 other users must approve.*0 users can approve.*quorum is 1/s);
+  expect(stdout).toMatch(
+    /2 other users must approve.*0 users can approve.*one administrator alone/s,
+  );
   const remove = ['key', 'rules', 'team', '--no-guard'];
   expect((await honest[0].cli([...remove, '--approvals', '1'])).code).toBe(2);
   for (const key of await Promise.all(honest.map((node) => node.json<KeyView>(remove))))

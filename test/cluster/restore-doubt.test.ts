@@ -36,7 +36,7 @@ it('restores the TLS key of a seal that is in doubt only with --no-strict', asyn
   const { code, stderr } = await bzzz(`${line} --recovery-list hosts.txt`);
   expect(code).toBe(0);
   expect(stderr).toContain('API tokens may be forged');
-  expect(stderr).toContain(`the TLS key with pin ${pin} may be forged, and is not restored`);
+  expect(stderr).toContain(`the TLS key with the hash ${pin} may be forged, and is not restored`);
   expect(existsSync(join(dataDir, 'http.key'))).toBe(false);
   const again = await bzzz(`${line} --recovery-list hosts.txt --force --no-strict --yes lab`);
   expect(again.stderr).toContain('delete http.key');

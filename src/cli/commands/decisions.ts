@@ -58,15 +58,15 @@ async function links(context: Context, given: string, options: LinksFlags): Prom
 export function addDecisions(program: Command, act: Act): void {
   program
     .command('links')
-    .description('Show the links from or to a decision record')
+    .description('Show the relations from or to a decision record')
     .examples(
       'bzzz links ucxl://shared:decisions@lab:web/store',
       'bzzz links ucxl://shared:decisions@lab:web/store --back --depth 9 --type depends-on',
     )
     .argument('<address>', FILE_ARGUMENT)
-    .option('--back', 'Show incoming links instead of outgoing links')
-    .option('--depth <n>', 'Maximum number of links to follow (default: 1)')
-    .option('--type <type>', `Filter by link type: ${LINK_TYPES.join(', ')}`)
+    .option('--back', 'Show incoming relations instead of outgoing ones')
+    .option('--depth <n>', 'Maximum number of relations to follow (default: 1)')
+    .option('--type <type>', `Filter by type of relation: ${LINK_TYPES.join(', ')}`)
     .option(...STALE)
     .action(
       act<LinksFlags>((context, options, [address = '']) => links(context, address, options)),

@@ -210,7 +210,7 @@ export function addKeyPassphrase(key: Command, act: Act): void {
       'bzzz key passphrase --none',
     )
     .option('--generate', 'Generate the passphrase of the system service, and print it once')
-    .option('--no-tpm', 'Do not seal the passphrase of the system service to the TPM')
+    .option('--no-tpm', 'Do not store the passphrase of the system service in the TPM')
     .addOption(new Option('--require-tpm').conflicts('tpm').hideHelp())
     .option('--file <file>', 'File containing the new passphrase (mode 0600)')
     .option(
@@ -221,8 +221,8 @@ export function addKeyPassphrase(key: Command, act: Act): void {
     .option('--no-identity', 'Store those two keys unencrypted')
     .addHelpText(
       'after',
-      '\nFor the system service, run it as root with --generate or --file. It seals the passphrase\n' +
-        'to the TPM, and restarts the service, which encrypts its shares and identity.\n' +
+      '\nFor the system service, run it as root with --generate or --file. It stores the passphrase\n' +
+        'in the TPM, and restarts the service, which encrypts its shares and identity.\n' +
         'If your own drop-in passed an earlier passphrase, remove those lines afterward.\n' +
         '\nFor your own daemon, stop it first. The current passphrase is read from the file that\n' +
         'BZZZ_KEY_PASSPHRASE_FILE specifies. Point that setting to the new file afterward.\n' +

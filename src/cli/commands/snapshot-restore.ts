@@ -291,13 +291,13 @@ export function checkRestore(
 function tlsKeyWarning(pem: Uint8Array, isLeftOut: boolean): string {
   let key: string;
   try {
-    key = `the TLS key with pin ${pinOf(createPrivateKey(Buffer.from(pem.buffer, pem.byteOffset, pem.length)))}`;
+    key = `the TLS key with the hash ${pinOf(createPrivateKey(Buffer.from(pem.buffer, pem.byteOffset, pem.length)))}`;
   } catch {
     key = 'the invalid TLS key'; // The parser's message may quote the key.
   }
   return isLeftOut
-    ? `${key} may be forged, and is not restored; give each client a new link or certificate, or if you recognize the pin, repeat the command with --force --no-strict`
-    : `${key} may be forged; unless you recognize the pin, delete http.key in the data directory before you start the daemon`;
+    ? `${key} may be forged, and is not restored; give each client a new link or certificate, or if you recognize the hash, repeat the command with --force --no-strict`
+    : `${key} may be forged; unless you recognize the hash, delete http.key in the data directory before you start the daemon`;
 }
 
 function clusterWarnings({ snapshot: { manifest }, hosts }: SnapshotRestore): readonly string[] {

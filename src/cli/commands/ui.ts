@@ -23,7 +23,7 @@ interface UiOptions {
 }
 
 const REUSED =
-  'warning: the link was opened a second time. If you did not open it twice, someone else may ' +
+  'warning: the URL was opened a second time. If you did not open it twice, someone else may ' +
   'have access to the web UI. Press Ctrl-C and run `bzzz ui` again.\n';
 
 function portOf(text = '0'): number {
@@ -70,11 +70,11 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   );
   // The browser is started on a temporary file that redirects to the link. Snap and Flatpak
   // browsers have a private /tmp and cannot open that file.
-  context.inform('if the web UI does not open, paste this link into your browser');
-  context.inform('the link can only be used once; press Ctrl-C to stop the web UI');
+  context.inform('if the web UI does not open, paste this URL into your browser');
+  context.inform('the URL can only be used once; press Ctrl-C to stop the web UI');
   if (open && context.showsProgress && hasDesktop(context.io.env)) {
     deleteRedirect = openInBrowser(server.url, context.io.env, (error) =>
-      context.inform(`failed to start a browser (${errorText(error)}); open the link manually`),
+      context.inform(`failed to start a browser (${errorText(error)}); open the URL manually`),
     );
   }
   if (!context.signal.aborted) await once(context.signal, 'abort');
@@ -91,7 +91,7 @@ export function addUi(program: Command, act: Act): void {
       '--port <n>',
       'Local port to listen on, for example for an `ssh -L` tunnel (default: any free port)',
     )
-    .option('--no-open', 'Print the link without opening a browser')
+    .option('--no-open', 'Print the URL without opening a browser')
     .addHelpText(
       'after',
       '\nA pending change of the members disappears within a minute when the requesting or\n' +

@@ -36,7 +36,7 @@ export async function sealCredential(
     // systemd 252 does not report missing libraries.
     const [, cause = why ?? message, remedy = `check the TPM, and ${INSTALL}`] =
       PARTS.find(([part]) => lines.includes(`-${part}`)) ?? [];
-    throw new BzzzError(code, 'cannot seal the passphrase to the TPM', {
+    throw new BzzzError(code, 'cannot store the passphrase in the TPM', {
       why: cause,
       hint: `${remedy}, or specify --no-tpm, which does not protect a stolen disk`,
     });

@@ -130,7 +130,7 @@ export async function serveUi(
       outgoing.once('close', () => closed.abort());
       if ('hosts' in upstream) await serveUser(incoming, outgoing, upstream, closed.signal);
       else await forward(incoming, outgoing, upstream, closed.signal);
-    } else throw new BzzzError('NO_TOKEN', 'open the most recent link printed by `bzzz ui`');
+    } else throw new BzzzError('NO_TOKEN', 'open the most recent URL printed by `bzzz ui`');
   }
 
   async function exchangeCode(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {

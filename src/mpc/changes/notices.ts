@@ -82,7 +82,7 @@ function guardWarningsOf({ key }: KeyEntry, { deps }: NoticeServices): readonly 
   );
   const shortage = `key ${name} requires ${counted(guard.approvals, 'approval')}, but ${counted(length, 'user')} can approve; give more users the permission approve:${name}`;
   const quorum =
-    "the access list's quorum is 1, so one administrator can add approvers; raise it with `bzzz access quorum 2`";
+    'one administrator alone can add approvers; require two with `bzzz access quorum 2`';
   return [...(length < guard.approvals ? [shortage] : []), ...(list.quorum === 1 ? [quorum] : [])];
 }
 

@@ -62,7 +62,7 @@ function extraContent({ users, quorum, keys }: AccessList): string | undefined {
     if (may.length + allow.length > 0) return `permissions for ${name}`;
     if (expires !== undefined) return `an expiry for ${name}`;
   }
-  if (quorum !== 1) return `a quorum of ${quorum}`;
+  if (quorum !== 1) return `${quorum} required signers`;
   return keys[0] && `the key name ${keys[0][0]}`;
 }
 

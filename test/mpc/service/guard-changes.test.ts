@@ -41,7 +41,7 @@ describe('adding a guard', () => {
     for (const approvals of [-1, 1.5, 17])
       await expect(rules(a, { guard: { approvals } })).rejects.toThrow('invalid number of');
     const { guardWarnings } = await rules(a, { guard: { approvals: 3 }, policy: 'auto' });
-    expect(guardWarnings?.join()).toMatch(/but 2 users can approve.*quorum is 1/);
+    expect(guardWarnings?.join()).toMatch(/but 2 users can approve.*one administrator alone/);
     expect(
       JSON.stringify(
         changeDetails({ before, after: configToJson(entryAt(a).key), suite: 'ed25519' }, String),

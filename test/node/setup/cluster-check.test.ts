@@ -63,7 +63,7 @@ describe('the access list', () => {
     ['sub=1 of administrator eve', [ada, admin('eve', { credentials: [oidc] })], 1],
     ['permissions for ada', [admin('ada', { may: ['read'] })], 1],
     ['an expiry for ada', [admin('ada', { expires: 1 })], 1],
-    ['a quorum of 2', [ada], 2],
+    ['2 required signers', [ada], 2],
   ])("needs an administrator's signature for %s", (text, users, quorum) => {
     const list = firstList([...users, admin('bob')], { quorum });
     expect(check(list)).toContain(text);

@@ -244,7 +244,7 @@ export function addAccess(program: Command, act: Act): void {
     .option(...DRY_RUN)
     .action(
       act<ChangeOptions>(async (context, options, [n = '']) => {
-        const edit = setQuorum(parseInteger('the quorum', n));
+        const edit = setQuorum(parseInteger('the number of required signers', n));
         return runChange(context, await requireLogin(context), edit, options);
       }),
     );

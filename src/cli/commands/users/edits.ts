@@ -199,7 +199,7 @@ export const applyFile =
     const lowered =
       exported && exported.quorum < quorum && draft.quorum < quorum
         ? [
-            `the quorum was raised to ${quorum} after the file was exported, and will be lowered to ${draft.quorum}`,
+            `the number of required signers was raised to ${quorum} after the file was exported, and will be lowered to ${draft.quorum}`,
           ]
         : [];
     const lost = [...dropped, ...lowered];
