@@ -23,7 +23,7 @@ import { shellQuote } from '../base/shell-quote.ts';
 import { isOutOfDescriptors } from '../base/system-reason.ts';
 import type { Config } from '../config/config.ts';
 import { wipe } from '../mpc/keys/sharefile.ts';
-import { RECOVERY_TABLE } from '../mpc/protection/protection.ts';
+import { RECOVERY_TABLE, readRecoveryList } from '../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../mpc/protection/recovery-key.ts';
 import { ageSealer } from '../mpc/protection/seal.ts';
 import type { Checkpoint } from '../roster/chain.ts';
@@ -37,6 +37,7 @@ import {
   readHostKey,
 } from '../storage/host-keys.ts';
 import { peerIdOf } from '../storage/identity.ts';
+import { markList } from '../storage/list-markers.ts';
 import { DATA_FORMAT } from '../storage/migrations/table.ts';
 import type { ListSource } from './access-lists.ts';
 import { headFields, rowSchema } from './contents.ts';
@@ -250,6 +251,8 @@ export async function restoreHostState(
   { source, random }: Pick<Encryption, 'source' | 'random'>,
 ): Promise<void> {
   const key = parseIdentity(state.identity);
+  if (readRecoveryList(state.recoveryList).length > 0) await markList(paths.db, 'recovery');
+  if (hasUsers(state)) await markList(paths.db, 'access');
   for (const [table, rows] of [
     [RECOVERY_TABLE, state.recoveryList],
     [SUSPENDED_TOKENS, state.tokens],

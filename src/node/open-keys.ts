@@ -30,7 +30,7 @@ export async function openKeys(local: LocalCore): Promise<Keys> {
     clock,
     log: logOf('keys'),
   });
-  // A restore stores the list without its marker.
+  // The marker may have been deleted, or left out of a copy of the directory.
   if (protection.isEnabled) await markList(files.paths.db, 'recovery');
   const keyring = await Keyring.open({
     kv: store.root.sub('keys'),

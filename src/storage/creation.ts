@@ -3,7 +3,7 @@
  * startup.
  *
  * Creation is crash-safe: the empty store is written first, then the cluster's genesis (its
- * founding record), and the identity key last. If an identity a store must therefore have
+ * founding record), and the identity key last. If an identity exists, a store must therefore have
  * existed too. A missing store must not be replaced with an empty one, which would hide the loss of
  * the key shares.
  * @module

@@ -1,6 +1,6 @@
 /** The identity, TLS key, recovery list and tokens survive a host seal and a backup. */
 
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { decode } from '@ipld/dag-cbor';
@@ -25,6 +25,7 @@ import { RECOVERY_TABLE } from '../../src/mpc/protection/protection.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
 import { readHostKey } from '../../src/storage/host-keys.ts';
 import { loadPeerId } from '../../src/storage/identity.ts';
+import { isListMarked, MARKED_LISTS } from '../../src/storage/list-markers.ts';
 import { DATA_FORMAT } from '../../src/storage/migrations/table.ts';
 import { keySource } from '../../src/storage/shares.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
@@ -59,6 +60,7 @@ const openTokens = (store: KeyValue, suspendedKv = store.sub(SUSPENDED_TOKENS)) 
 async function openHost(restored?: HostState) {
   const paths = await prepareDataDir(await mkdtemp(join(home, 'data-')));
   const [store, source] = [memoryKeyValue(), keySource(paths, undefined, random)];
+  await mkdir(paths.db);
   if (restored) await restoreHostState(paths, store, restored, { source, random });
   const { pin } = await loadTlsIdentity({ dataDir: paths.dir });
   const tokens = await openTokens(store);
@@ -165,6 +167,18 @@ it('restores the recovery list', async () => {
   await host.store.sub(RECOVERY_TABLE).put('list', list);
   const { store } = await openHost(await sealed());
   expect(await store.sub(RECOVERY_TABLE).get('list')).toEqual(list);
+});
+
+it('marks the lists that it restores, so that a salvage before the first start notices their loss', async () => {
+  const markersAfter = async (state: HostState) => {
+    const { db } = (await openHost(state)).paths;
+    return Promise.all(MARKED_LISTS.map((list) => isListMarked(db, list)));
+  };
+  expect(await markersAfter(await sealed())).toEqual([false, false]);
+  const list = encode([{ peerId: head().self, recipient: 'age1', passKey: 'bzzzpass1' }]);
+  await host.store.sub(RECOVERY_TABLE).put('list', list);
+  expect(await markersAfter(await sealed())).toEqual([true, false]);
+  expect(await markersAfter({ ...(await sealed()), hasListRows: true })).toEqual([true, true]);
 });
 
 it('rejects a host seal with a malformed identity or token', async () => {
