@@ -354,6 +354,16 @@ it('token revoke sends only the id of a full token, not its secret', async () =>
   const token = `bzzz-token1.${'ab'.repeat(8)}.${'s'.repeat(43)}.${'A'.repeat(43)}=.10.0.0.5:8750`;
   expect(await run(['token', 'revoke', token])).toMatchObject({ code: 0 });
   expect(h.node.calls).toContainEqual(['revokeToken', 'ab'.repeat(8)]);
+
+  const before = h.node.calls.length;
+  for (const pasted of [`"${token}"`, `> ${token}`, `\u200b${token}`]) {
+    for (const verb of ['revoke', 'rotate']) {
+      const { stderr } = await run(['token', verb, pasted]);
+      expect(stderr).toContain('invalid or incomplete API token');
+      expect(stderr).not.toContain('sss');
+    }
+  }
+  expect(h.node.calls.slice(before)).toEqual([]);
 });
 
 it('token create leaves no token behind if the file cannot be written', async () => {

@@ -414,6 +414,16 @@ describe('usage', () => {
   });
 
   it.each([
+    ['join', 'bzzz1secret', 'secret'],
+    ['join', '>bzzz1secret', '>secret'],
+    ['session', 'join', '"bzzz-join1secret', 'secret"'],
+  ])('does not quote a secret that the shell has split: %s %s', async (...args) => {
+    const ran = await run(args);
+    expectFailure(ran, 2, /too many arguments/, 'BAD_USAGE');
+    expect(ran.stderr).not.toContain('secret');
+  });
+
+  it.each([
     ['bzzz key reshare', ['key', 'reshare', 'k']],
     ['bzzz roster remove', ['roster', 'remove']],
     ['bzzz put', ['put', 'ucxl://a:b@c:d/x', '--message', 'hi']],

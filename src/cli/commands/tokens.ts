@@ -9,7 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileBytes, fileText, trimmedLines } from '../../base/file-text.ts';
 import { parseDuration } from '../../base/setting-values.ts';
-import { isToken, parseToken } from '../../base/token-text.ts';
+import { containsToken, isToken, parseToken } from '../../base/token-text.ts';
 import type { TokenView } from '../../schemas/token-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -65,8 +65,7 @@ function printSecret(context: Context, issued: { readonly token: string }): void
 }
 
 /** Accepts a complete token too, but only its id is sent. */
-const idOrName = (what: string): string =>
-  what.trim().startsWith('bzzz-token1.') ? parseToken(what).id : what;
+const idOrName = (what: string): string => (containsToken(what) ? parseToken(what).id : what);
 
 interface RotateOptions {
   readonly overlap?: string;

@@ -95,7 +95,7 @@ function asError(thrown: unknown, typed: Command, argv: readonly string[]): Bzzz
     return unknown('command', word, names.flatMap(namesOf), typed);
   }
   // Commander would quote the words, and these values are secret.
-  const isSecret = typed.args.some((one) => /^bzzz(?:1|-join1|-token1|-login1)/i.test(one));
+  const isSecret = typed.args.some((one) => /\bbzzz(?:1|-join1|-token1|-login1)/i.test(one));
   if (thrown.code === 'commander.excessArguments' && isSecret) {
     return new BzzzError('BAD_USAGE', 'too many arguments', {
       hint: 'if the value was wrapped onto several lines, put it in quotes',
