@@ -266,8 +266,7 @@ export class AuditReader {
    */
   async #ownProofs(): Promise<readonly Proof[]> {
     const { kv, clusterId } = this.#deps;
-    const checkpoints: Uint8Array[] = [];
-    for await (const [, bytes] of entriesFrom(kv, 's', 0)) checkpoints.push(bytes);
+    const checkpoints = await Array.fromAsync(entriesFrom(kv, 's', 0), ([, bytes]) => bytes);
     return checkpoints.flatMap((bytes, i) => {
       const open =
         i < checkpoints.length - VERIFIED_CHECKPOINTS ? readStoredEnvelope : openEnvelope;

@@ -232,10 +232,9 @@ export class Logins {
   }
 
   #rightsOf(list: AccessList, user: User): UserRights {
-    const rights =
-      this.#rights.get(user) ?? rightsOf(list, user, this.#deps.expand, this.#deps.prefixOf);
-    this.#rights.set(user, rights);
-    return rights;
+    return this.#rights.getOrInsertComputed(user, () =>
+      rightsOf(list, user, this.#deps.expand, this.#deps.prefixOf),
+    );
   }
 
   /** @returns false if the token has ended. */

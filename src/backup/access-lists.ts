@@ -19,10 +19,9 @@ export async function recentLists(source: ListSource): Promise<SignedList[]> {
   const { current, log } = source.replica;
   if (current === undefined) return [];
   const before = log.slice(chainStart(source.replica)).at(-SAVED_LISTS - 1);
-  const lists: SignedList[] = [];
-  for await (const bytes of source.history(before?.hash))
-    lists.push(decodeSignedList(bytes, current.list.clusterId));
-  return lists;
+  return Array.fromAsync(source.history(before?.hash), (bytes) =>
+    decodeSignedList(bytes, current.list.clusterId),
+  );
 }
 
 /** Returns the rows of a restored host that has this chain. */

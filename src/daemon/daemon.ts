@@ -330,10 +330,7 @@ interface Shutdown {
 
 function shutdownSignal(log: Logger): Shutdown {
   let count = 0;
-  let resolve = (): void => {};
-  const requested = new Promise<void>((done) => {
-    resolve = done;
-  });
+  const { promise: requested, resolve } = Promise.withResolvers<void>();
   const abort = new AbortController();
   const now = (): void => {
     count++;

@@ -100,10 +100,7 @@ export class LeaderWatch {
     if (already || this.#ended !== undefined) {
       return { result: Promise.resolve(already), cancel: () => undefined };
     }
-    let resolve: (result: boolean) => void;
-    const result = new Promise<boolean>((settle) => {
-      resolve = settle;
-    });
+    const { promise: result, resolve } = Promise.withResolvers<boolean>();
     const cancel = (): void => {
       this.#waits.delete(end);
       unsubscribe();

@@ -79,9 +79,10 @@ export class BlockStreams implements BlockNet {
   }
 
   #frames(connection: Connection, stream: Stream): BlockStream {
-    const pacer =
-      this.#pacers.get(connection) ?? new Pacer(systemClock, () => pingMuxer(connection));
-    this.#pacers.set(connection, pacer);
+    const pacer = this.#pacers.getOrInsertComputed(
+      connection,
+      () => new Pacer(systemClock, () => pingMuxer(connection)),
+    );
     const closed = new AbortController();
     const onClose = (): void =>
       closed.abort(new BzzzError('PEER_UNREACHABLE', 'the stream was closed'));

@@ -236,8 +236,7 @@ export class InvitationStore {
    */
   async using<T>(id: Uint8Array, work: (status: TokenStatus) => Promise<T>): Promise<T> {
     const key = toHex(id);
-    const running = this.#running.get(key) ?? new Set();
-    this.#running.set(key, running);
+    const running = this.#running.getOrInsertComputed(key, () => new Set());
     // Register in the same tick as the read, so that a concurrent `revoke` waits for this run.
     const run = this.statusOf(id).then(work);
     running.add(run);

@@ -160,9 +160,10 @@ export class VerifiedReader {
     this.#counters.misses++;
     const merge = options.merge ?? location.changes !== 'never';
     const variant = `${merge}/${options.timeoutMs}`;
-    const flights =
-      this.#flights.get(locationKey(location)) ?? new Map<string, Promise<ReadResult>>();
-    this.#flights.set(locationKey(location), flights);
+    const flights = this.#flights.getOrInsertComputed(
+      locationKey(location),
+      () => new Map<string, Promise<ReadResult>>(),
+    );
     const running = flights.get(variant);
     if (running !== undefined) return running;
     const flight = this.#fetch(location, {

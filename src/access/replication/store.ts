@@ -62,9 +62,9 @@ export async function loadReplica(
   kv: KeyValue,
   clusterId: ClusterId,
 ): Promise<Pick<Replica, 'current' | 'log' | 'suspension'>> {
-  const log: LogEntry[] = [];
-  for await (const [, row] of kv.entries('log/'))
-    log.push(decode('access list entry', entrySchema, row, ROW_BYTES));
+  const log: LogEntry[] = await Array.fromAsync(kv.entries('log/'), ([, row]) =>
+    decode('access list entry', entrySchema, row, ROW_BYTES),
+  );
   const last = log.at(-1);
   const suspended = await kv.get(SUSPENSION);
   return {

@@ -31,10 +31,7 @@ export async function awaitRedirect(uri: string, state: string): Promise<Redirec
     });
   }
   const url = new URL(uri);
-  let resolve: (received: URL) => void;
-  const response = new Promise<URL>((done) => {
-    resolve = done;
-  });
+  const { promise: response, resolve } = Promise.withResolvers<URL>();
   const server = createServer((incoming, outgoing) => {
     const received = new URL(url);
     received.search = /\?.*/.exec(incoming.url ?? '')?.[0] ?? '';

@@ -4,7 +4,7 @@
  * @module
  */
 import { truncatedList } from '../../base/counted.ts';
-import type { KeyValue, KeyValueRow } from '../../base/ports.ts';
+import type { KeyValue } from '../../base/ports.ts';
 import {
   markListLost,
   RECOVERY_TABLE,
@@ -27,8 +27,7 @@ export async function checkRecoveryList(
   keys: readonly KeyInfo[],
 ): Promise<string[]> {
   const table = root.sub(RECOVERY_TABLE);
-  const rows: KeyValueRow[] = [];
-  for await (const row of table.entries()) rows.push(row);
+  const rows = await Array.fromAsync(table.entries());
   const list = await unlessCorrupt(() => readRecoveryList(rows));
   if (list?.length) {
     const names = unprotectedAmong(keys, rows).map(({ name }) => name);

@@ -104,8 +104,10 @@ export class AcmeServer {
     const signLimits = new Map<PeerId, FairLimit>();
     this.#rolesIn = memoizeWeak((authority: Authority) => {
       const { creator } = authority.state.key;
-      const signLimit = signLimits.get(creator) ?? new FairLimit(SIGNATURES, clock);
-      signLimits.set(creator, signLimit);
+      const signLimit = signLimits.getOrInsertComputed(
+        creator,
+        () => new FairLimit(SIGNATURES, clock),
+      );
       const holder = new AcmeHolder(authority, { ...deps, failed, probeLimit, signLimit });
       return { holder, quorum: new Quorum(authority.state, holder, { ...deps, validations }) };
     });

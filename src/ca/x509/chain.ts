@@ -38,14 +38,8 @@ export interface CheckedPath {
 /** Bounds the search, which is exponential in a file with many cross-signed certificates. */
 const MAX_PATHS = 1_000;
 
-const parsed = new WeakMap<SignedCertificate, X509Certificate>();
-
 /** Other CAs may use any algorithm that OpenSSL knows. Throws if OpenSSL cannot parse it. */
-function inOpenssl(certificate: SignedCertificate): X509Certificate {
-  const found = parsed.get(certificate) ?? new X509Certificate(certificate.encoded);
-  parsed.set(certificate, found);
-  return found;
-}
+const inOpenssl = memoizeWeak(({ encoded }: SignedCertificate) => new X509Certificate(encoded));
 
 export function isIssuedBy(child: SignedCertificate, parent: SignedCertificate): boolean {
   if (!isSameName(child.issuer, parent.subject)) return false;

@@ -294,9 +294,9 @@ export class Context {
     // A machine with only the client package has no daemon that could be starting.
     const mayStart = options.waitForStart && !(isNew && isClientPackage());
     const onWarning = (text: string): void => this.warnAlways([text]);
-    const onRemoteHeaders =
-      tokenObservers.get(this.io.err) ?? tokenWarnings(({ message }) => onWarning(message));
-    tokenObservers.set(this.io.err, onRemoteHeaders);
+    const onRemoteHeaders = tokenObservers.getOrInsertComputed(this.io.err, () =>
+      tokenWarnings(({ message }) => onWarning(message)),
+    );
     const startHint = isClientPackage() ? TOKEN_HINT : INIT_HINT;
     const clientOf = (endpoint: Endpoint | undefined, failover?: Failover): ControlClient =>
       new ControlClient({

@@ -406,13 +406,11 @@ export class Login implements Authenticator {
   /** Concurrent requests share one login. */
   #logInOnce(host: HostAddress, endpoint: Endpoint): Promise<HostToken> {
     const entry = tokenEntry(host);
-    const running =
-      this.#loggingIn.get(entry) ??
+    return this.#loggingIn.getOrInsertComputed(entry, () =>
       this.#logIn(host, endpoint, {})
         .then(({ token }) => token)
-        .finally(() => this.#loggingIn.delete(entry));
-    this.#loggingIn.set(entry, running);
-    return running;
+        .finally(() => this.#loggingIn.delete(entry)),
+    );
   }
 
   async #logIn(host: HostAddress, endpoint: Endpoint, limits: Limits) {

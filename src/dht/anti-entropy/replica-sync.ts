@@ -203,8 +203,7 @@ export class ReplicaSync {
   async #compare(peer: PeerId, pass: SyncPass): Promise<boolean> {
     const { log } = this.#deps;
     if (pass.signal.aborted) return false;
-    const client = this.#clients.get(peer) ?? this.#newClient(peer);
-    this.#clients.set(peer, client);
+    const client = this.#clients.getOrInsertComputed(peer, () => this.#newClient(peer));
     try {
       await client.sync(pass, this.#shouldHold(peer));
       return true;

@@ -95,8 +95,9 @@ export class ContentFetcher {
     const missing = (): number => store.missing(pin).length;
     const before = missing();
     const lane = laneOf(pin.size);
-    const peerSlots = this.#slotsByPeer.get(`${lane} ${peer}`) ?? this.#limiter(CONTENTS_PER_PEER);
-    this.#slotsByPeer.set(`${lane} ${peer}`, peerSlots);
+    const peerSlots = this.#slotsByPeer.getOrInsertComputed(`${lane} ${peer}`, () =>
+      this.#limiter(CONTENTS_PER_PEER),
+    );
     try {
       await peerSlots.run(signal, () =>
         this.#slots[lane].run(signal, () => this.pull(pin, peer, signal)),

@@ -160,10 +160,10 @@ export function createPeerRequests(
   // Each peer has its own limiter, so that a slow peer does not delay requests to others.
   const limiters = new Map<PeerId, RequestLimiter>();
   const limiterOf = (peer: PeerId): RequestLimiter => {
-    const limiter =
-      limiters.get(peer) ?? new RequestLimiter(options.parallel, options.waiting, deps.onBusy);
-    limiters.set(peer, limiter);
-    return limiter;
+    return limiters.getOrInsertComputed(
+      peer,
+      () => new RequestLimiter(options.parallel, options.waiting, deps.onBusy),
+    );
   };
 
   // The library has its own timeout of 0.5 to 2 s, which it derives from earlier requests.

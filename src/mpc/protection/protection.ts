@@ -150,8 +150,7 @@ export class Protection {
 
   /** @throws STORE_CORRUPT. */
   static async open(deps: ProtectionDeps): Promise<Protection> {
-    const rows: KeyValueRow[] = [];
-    for await (const row of deps.store.sub(RECOVERY_TABLE).entries()) rows.push(row);
+    const rows = await Array.fromAsync(deps.store.sub(RECOVERY_TABLE).entries());
     const protection = new Protection(deps, rows);
     if (protection.#list.size === 0) return protection;
     await deps.sealer.load?.();

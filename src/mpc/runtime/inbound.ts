@@ -232,11 +232,9 @@ export class Inbound {
     const { sid } = signed;
     const copy = `${sid} ${from}`;
     const check = () => this.#registry.once(sid, () => this.#check(from, signed, body));
-    const checked =
-      this.#checking.get(copy) ??
-      this.#admissions.run(sid, check).finally(() => this.#checking.delete(copy));
-    this.#checking.set(copy, checked);
-    return checked;
+    return this.#checking.getOrInsertComputed(copy, () =>
+      this.#admissions.run(sid, check).finally(() => this.#checking.delete(copy)),
+    );
   }
 
   /**

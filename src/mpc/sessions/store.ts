@@ -373,10 +373,8 @@ export class SessionStore {
   }
 
   /** Returns the unfinished sessions for which an attestation is stored here. */
-  async attestedSessions(): Promise<readonly SessionId[]> {
-    const sids: SessionId[] = [];
-    for await (const [key] of this.#deps.kv.entries('k/')) sids.push(key.slice(2) as SessionId);
-    return sids;
+  attestedSessions(): Promise<readonly SessionId[]> {
+    return Array.fromAsync(this.#deps.kv.entries('k/'), ([key]) => key.slice(2) as SessionId);
   }
 
   async dropAttestation(sid: SessionId): Promise<void> {

@@ -94,8 +94,10 @@ export class DialBack {
     const now = this.#deps.clock.now();
     for (const [peer, { at }] of this.#responses)
       if (now - at >= CACHE_MS) this.#responses.delete(peer);
-    const entry = this.#responses.get(from) ?? { at: now, result: this.#dial(from) };
-    this.#responses.set(from, entry);
+    const entry = this.#responses.getOrInsertComputed(from, () => ({
+      at: now,
+      result: this.#dial(from),
+    }));
     return entry.result;
   }
 

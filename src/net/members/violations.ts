@@ -108,14 +108,12 @@ export class ProtocolViolations {
   }
 
   #recordOf(peer: PeerId): PeerRecord {
-    const record = this.#records.get(peer) ?? {
+    return this.#records.getOrInsertComputed(peer, () => ({
       invalid: [],
       faults: [],
       disconnects: [],
       reason: '',
-    };
-    this.#records.set(peer, record);
-    return record;
+    }));
   }
 }
 

@@ -34,9 +34,10 @@ export function shedLowPriority(
   const verdicts = new WeakMap<RawMessage, boolean>();
   const isWithinRate = (message: RawMessage): boolean => {
     if (message.from !== undefined && equalBytes(message.from, selfBytes)) return true;
-    const verdict = verdicts.get(message) ?? bucket.take('relay', RELAY_RATE, clock.now()) === 0;
-    verdicts.set(message, verdict);
-    return verdict;
+    return verdicts.getOrInsertComputed(
+      message,
+      () => bucket.take('relay', RELAY_RATE, clock.now()) === 0,
+    );
   };
 
   const send = pubsub.sendRpc.bind(pubsub);

@@ -80,8 +80,7 @@ export class StreamPool {
   }
 
   #release(connection: StreamOpener, stream: Stream): void {
-    const idle = this.#idle.get(connection) ?? [];
-    this.#idle.set(connection, idle);
+    const idle = this.#idle.getOrInsert(connection, []);
     const cancel = this.#clock.after(IDLE_MS, () => {
       idle.splice(idle.indexOf(entry), 1);
       stream.close().catch((error: Error) => stream.abort(error));

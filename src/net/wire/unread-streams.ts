@@ -51,8 +51,7 @@ export class UnreadStreams {
   #reason(stream: Stream, peer: string): string | undefined {
     const { names, clock } = this.#deps;
     const now = clock.now();
-    const since = this.#seen.get(stream) ?? now;
-    this.#seen.set(stream, since);
+    const since = this.#seen.getOrInsert(stream, now);
     if (stream.protocol === `/${names.prefix}/id/1.0.0`) {
       return now - since > TIMEOUT_MS ? 'identify stream was not closed' : undefined;
     }

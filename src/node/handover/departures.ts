@@ -195,8 +195,7 @@ export class Departures {
     remove: () => Promise<T>,
   ): Promise<T> {
     this.#losses.checkKeys(peer, this.#alsoDeparting(peer, together));
-    const wait = this.#waits.get(peer) ?? this.#beginWait(peer, together);
-    this.#waits.set(peer, wait);
+    const wait = this.#waits.getOrInsertComputed(peer, () => this.#beginWait(peer, together));
     wait.onProgress = onProgress;
     onProgress?.(0);
     try {

@@ -96,13 +96,12 @@ export class LeasedRuns {
     if (this.#isStopped) throw new BzzzError('DRAINING', 'this host is shutting down');
     if (this.#runs.get(key)?.id !== id) this.#end(key);
     const end = new AbortController();
-    const current = this.#runs.get(key) ?? {
+    const current = this.#runs.getOrInsertComputed(key, () => ({
       id,
       end,
       lease: new Timer(this.#clock),
       done: work(end.signal),
-    };
-    this.#runs.set(key, current);
+    }));
     current.lease.set(LEASE_MS, () => this.#end(key));
     const waited = new AbortController();
     return Promise.race([

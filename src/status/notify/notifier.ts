@@ -141,8 +141,7 @@ export class OutageTracker {
       keys: readonly KeyAvailability[],
       minDelayMs = 0,
     ): readonly Notification[] => {
-      const debouncer = this.#keys.get(event) ?? new Debouncer();
-      this.#keys.set(event, debouncer);
+      const debouncer = this.#keys.getOrInsertComputed(event, () => new Debouncer());
       const { raised } = debouncer.observe(idsOf(keys), nowMs, Math.max(delayMs, minDelayMs));
       // Each host reports the old shares that it retains itself.
       if (raised.size === 0 || !(sends || event === 'key.old-shares')) return [];
@@ -161,8 +160,7 @@ export class OutageTracker {
     const ofRisks = RISK_DELAYS.flatMap(([event, minDelayMs]) => {
       const found = risks.filter(({ id }) => id === RISK_EVENTS[event]);
       if (found.length === 0 && !this.#risks.has(event)) return [];
-      const debouncer = this.#risks.get(event) ?? new Debouncer();
-      this.#risks.set(event, debouncer);
+      const debouncer = this.#risks.getOrInsertComputed(event, () => new Debouncer());
       const holding = new Set(found.map(({ id }) => id));
       const { raised } = debouncer.observe(holding, nowMs, Math.max(delayMs, minDelayMs));
       const isShared = !LOCAL_EVENTS.includes(event);

@@ -78,13 +78,11 @@ export class Allowance {
   #windowOf(sender: string): Window {
     const hasCapacity = this.#windows.has(sender) || this.#windows.size < this.#options.senders;
     const key = hasCapacity ? sender : SHARED;
-    const window = this.#windows.get(key) ?? {
+    return this.#windows.getOrInsertComputed(key, () => ({
       written: 0,
       kinds: new Map(),
       cancel: this.#clock.after(this.#options.windowMs, () => this.#end(key)),
-    };
-    this.#windows.set(key, window);
-    return window;
+    }));
   }
 
   #end(key: string): void {

@@ -4,6 +4,7 @@
  * @module
  */
 import { deciderText } from '../../../base/caller-text.ts';
+import { joinNames } from '../../../base/counted.ts';
 import { escapeText } from '../../../base/escape.ts';
 import type { DecisionView, SessionResponse } from '../../../mpc/api/responses.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -15,11 +16,6 @@ export const shortId = (context: Context, id: string): string =>
   // A request that users approve has a shorter ID, of which every digit is needed.
   context.full || id.length < 64 ? id : id.slice(0, 16);
 
-const list = (names: readonly string[], conjunction: string): string =>
-  names.length < 2
-    ? names.join('')
-    : `${names.slice(0, -1).join(', ')} ${conjunction} ${names.at(-1)}`;
-
 /**
  * Lists the pending approvers so that it is clear how many are needed: `cellar or shed`, `cellar
  * and shed`, or `any 2 of attic, cellar and shed`.
@@ -29,8 +25,8 @@ export const approversText = (
   nameOf: NameLookup,
 ): string => {
   const names = waitingFor.map(nameOf).sort();
-  if (needs === undefined || needs >= names.length) return list(names, 'and');
-  return needs === 1 ? list(names, 'or') : `any ${needs} of ${list(names, 'and')}`;
+  if (needs === undefined || needs >= names.length) return joinNames(names);
+  return needs === 1 ? joinNames(names, 'or') : `any ${needs} of ${joinNames(names)}`;
 };
 
 /** Whether the session still needs approvals. */

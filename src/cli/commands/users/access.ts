@@ -10,6 +10,7 @@ import { findUser } from '../../../access/permissions.ts';
 import type { ClusterId } from '../../../base/brands.ts';
 import { joinNames } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { sourceName } from '../../../base/pipes-shell.ts';
 import { differences } from '../../../client/admin/differences.ts';
 import { listName, survey } from '../../../client/admin/survey.ts';
 import type { AccessResponse } from '../../../schemas/access-schemas.ts';
@@ -23,16 +24,7 @@ import { connectOne, listRequest } from './connect.ts';
 import { type ApplyOptions, applyFile, cosign, setQuorum } from './edits.ts';
 import { fileInstallation, firstInstallation, type Installation, type Target } from './install.ts';
 import { checkCluster, parseListYaml } from './list-yaml.ts';
-import {
-  ALLOW,
-  MAY,
-  readGrants,
-  readText,
-  SSH_KEY,
-  sourceName,
-  type UserOptions,
-  usage,
-} from './options.ts';
+import { ALLOW, MAY, readGrants, readText, SSH_KEY, type UserOptions, usage } from './options.ts';
 import { SKIP_PROVIDER_CHECK } from './providers.ts';
 import {
   type ChangeOptions,

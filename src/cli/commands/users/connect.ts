@@ -78,10 +78,9 @@ function listDecoder(clusterId: ClusterId): ListDecoder {
   const decoded = new Map<string, SignedList>();
   return (base64) => {
     const id = toHex(sha256(base64));
-    const list =
-      decoded.get(id) ?? decodeSignedList(new Uint8Array(Buffer.from(base64, 'base64')), clusterId);
-    decoded.set(id, list);
-    return list;
+    return decoded.getOrInsertComputed(id, () =>
+      decodeSignedList(new Uint8Array(Buffer.from(base64, 'base64')), clusterId),
+    );
   };
 }
 

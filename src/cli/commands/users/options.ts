@@ -10,6 +10,7 @@ import type { Credential, User } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { quoted } from '../../../base/escape.ts';
 import { fileText } from '../../../base/file-text.ts';
+import { sourceName } from '../../../base/pipes-shell.ts';
 import { D } from '../../../base/setting.ts';
 import { limitText } from '../../../base/size-text.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -65,8 +66,6 @@ export const addCredentialOptions = (command: Command): Command =>
 
 export const usage = (message: string, hint: string): BzzzError =>
   new BzzzError('BAD_USAGE', message, { hint });
-
-export const sourceName = (path: string): string => (path === '-' ? 'standard input' : path);
 
 export async function readText(
   { io }: Context,

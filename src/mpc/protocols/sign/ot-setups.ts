@@ -253,7 +253,7 @@ export class OtSetups {
   }
 
   #stateOf(peer: PeerId): PeerState {
-    const state = this.#peers.get(peer) ?? {
+    return this.#peers.getOrInsertComputed(peer, () => ({
       peer,
       exchange: undefined,
       current: undefined,
@@ -263,9 +263,7 @@ export class OtSetups {
       renewal: undefined,
       penalty: undefined,
       slowUntil: 0,
-    };
-    this.#peers.set(peer, state);
-    return state;
+    }));
   }
 
   /** Notifies asynchronously, because the caller may be in the middle of a session's step. */

@@ -111,8 +111,7 @@ export class DiskGate {
   #charge(version: Version, bytes: number): Verdict['refund'] {
     const purger = this.#purgerOf(version);
     if (purger === undefined || !this.#hasAllowance(purger)) return undefined;
-    const spent = this.#spent.get(purger) ?? { bytes: 0 };
-    this.#spent.set(purger, spent);
+    const spent = this.#spent.getOrInsertComputed(purger, () => ({ bytes: 0 }));
     spent.bytes += bytes;
     return () => {
       spent.bytes -= bytes;

@@ -34,7 +34,7 @@ const refuse = (message: string, rule: string): never => {
   throw new BzzzError('REFUSED_BY_POLICY', message, { ...refusalHint(rule), details: { rule } });
 };
 
-const peersOf = (parties: readonly Party[]): readonly PeerId[] =>
+export const peersOf = (parties: readonly Party[]): readonly PeerId[] =>
   parties.map(({ peerId }) => peerId);
 
 /** True if only the shares change, while the holders and the threshold stay the same. */
