@@ -137,3 +137,7 @@ export const HOST_APPROVAL_MESSAGES = {
   finished: 'finished',
   noted: 'noted',
 } as const;
+
+/** The overview of 0.7 also lists the requests for such a key, without a command or details. */
+export const isKeyChange = ({ command }: { readonly command: string | null }): boolean =>
+  command !== null;

@@ -6,6 +6,7 @@
 import { callerText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
+import { isKeyChange } from '../base/previous-release.ts';
 import { CLOCK_SKEW_MS } from '../ca/types.ts';
 import { WARN_AT } from '../ca/warning-thresholds.ts';
 import type { Routes } from '../client/types.ts';
@@ -165,6 +166,15 @@ export const span = (since: string, now: string): string =>
 /** Formats a past time relative to `now`, such as `3m 4s ago`. */
 export const ago = (time: string, now: string): string =>
   Date.parse(now) - Date.parse(time) < 1_500 ? 'just now' : `${span(time, now)} ago`;
+
+/** Returns the pending key changes that are not part of a host replacement. */
+export function separateChanges(
+  { questions }: Overview,
+  replacements: readonly Replacement[],
+): Overview['questions'] {
+  const grouped = new Set(replacements.flatMap(({ keys }) => keys.flatMap((key) => key.changes)));
+  return questions.filter((one) => isKeyChange(one) && !grouped.has(one.sessionId));
+}
 
 /** Summarizes whether all keys can be used. Returns undefined if there are no keys. */
 export function summary({ keys }: Overview): Label | undefined {

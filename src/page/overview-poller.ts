@@ -8,7 +8,14 @@
 
 import type { Connector } from '../client/types.ts';
 import { missingScope } from './cluster.tsx';
-import { errorText, isLimited, type Overview, type Replacement, type User } from './labels.ts';
+import {
+  errorText,
+  isLimited,
+  type Overview,
+  type Replacement,
+  separateChanges,
+  type User,
+} from './labels.ts';
 
 /** The overview and the host replacements, whose key changes it does not list separately. */
 export type Snapshot = Overview & {
@@ -131,9 +138,7 @@ export class OverviewPoller {
       }),
       this.#user(),
     ]);
-    const grouped = new Set(replacements.flatMap(({ keys }) => keys.flatMap((key) => key.changes)));
-    const questions = overview.questions.filter(({ sessionId }) => !grouped.has(sessionId));
-    return { ...overview, questions, replacements, user };
+    return { ...overview, questions: separateChanges(overview, replacements), replacements, user };
   }
 
   /** A user's permissions can change at any time, but no other caller becomes a user. */

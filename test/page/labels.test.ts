@@ -11,7 +11,9 @@ import {
   keySummary,
   missingHostsText,
   neededText,
+  type Overview,
   revocationListText,
+  separateChanges,
   signedInText,
   summary,
   tokenLabel,
@@ -20,6 +22,13 @@ import { withoutSelector } from '../../src/page/route.ts';
 
 it('unchecked text in the version selector of a link is dropped', () => {
   expect(withoutSelector('ucxl://a:b@c:d/*\x03id\n/x')).toBe('ucxl://a:b@c:d/x');
+});
+
+it('lists no request to sign that a daemon of 0.7 reports beside the key changes', () => {
+  const change = { sessionId: 'a', command: 'bzzz session approve a', details: [], needs: 1 };
+  const signing = { sessionId: 'b', command: null, message: { hash: 'ab', size: 1 }, needs: 1 };
+  const overview = { questions: [change, signing] } as unknown as Overview;
+  expect(separateChanges(overview, [])).toEqual([change]);
 });
 
 const currentList = { from: '2030-01-09', until: '2030-01-16' };
