@@ -144,7 +144,7 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'roster-recovery-waiting': 'A roster recovery waits for the consent of other hosts.',
   'member-change': "A change of the members waits for a second host's approval.",
   'not-hardened':
-    'An earlier release created the cluster without hardening it, or a roster rollback has undone the hardening. Its keys and files work, but its members cannot change.',
+    'The cluster was never hardened, or a roster rollback has undone the hardening. Its keys and files work, but its members cannot change.',
   'sole-endorser': 'After a roster recovery, one host can change the members alone.',
   'key-unconverted':
     'A key has `--policy approve` or `--named-tokens`, and refuses every request. See docs/how-to/team-approvals.md.',

@@ -1,22 +1,17 @@
 /**
- * The pending approvals in the web UI: the key changes that wait for this host's operator, and the
- * parts that they share with the requests that users approve.
+ * The key changes in the web UI that wait for this host's operator.
  * @module
  */
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { callerName } from '../base/caller-text.ts';
 import { counted } from '../base/counted.ts';
-import { escapeText } from '../base/escape.ts';
-import { LIMITS } from '../base/limits.ts';
 import type { Connector } from '../client/types.ts';
 import { Caller } from './caller.tsx';
 import { Command } from './command.tsx';
 import { Details } from './details.tsx';
 import { KeyUsage } from './key-usage.tsx';
-import { ago, errorText, type NameLookup, type Overview, span } from './labels.ts';
-import { Text } from './text.tsx';
+import { ago, type NameLookup, type Overview, span } from './labels.ts';
 
 type Approval = Overview['questions'][number];
 
@@ -32,7 +27,7 @@ interface Props {
 /** How long decided requests stay visible after the last pending one is gone. */
 const LINGER_MS = 5_000;
 
-const NOT_PENDING = 'This request is no longer pending.';
+export const NOT_PENDING = 'This request is no longer pending.';
 
 /**
  * Returns the requests to display. New ones are appended, and decided ones stay while others are
@@ -114,100 +109,5 @@ function Row({
       <Command text={command.replace('approve', 'deny')} />
       {isOver && <p class="soft">{NOT_PENDING}</p>}
     </li>
-  );
-}
-
-/** Emphasizes the person or program. Without a label, the host itself is the requester. */
-export const Requester = (props: {
-  readonly label: string | undefined;
-  readonly host: string;
-}): JSX.Element =>
-  props.label === undefined ? (
-    <Caller of={{ name: props.host }} />
-  ) : (
-    <>
-      <Caller of={callerName(props.label, 'reported')} /> on <Text of={props.host} />
-    </>
-  );
-
-export function Note({ text }: { readonly text: string | undefined }): JSX.Element | null {
-  if (text === undefined) return null;
-  return (
-    <p class="soft">
-      Note from the requester (not verified): “<bdi>{escapeText(text)}</bdi>”
-    </p>
-  );
-}
-
-interface AnswerProps extends Pick<Props, 'announce'> {
-  readonly from: string;
-  readonly keyName: string;
-  /** False until the message is displayed. */
-  readonly mayApprove: boolean;
-  readonly isOver: boolean;
-  readonly send: (decision: 'approve' | 'deny', reason: string) => Promise<unknown>;
-}
-
-/** The buttons that approve and deny a request, and the outcome. */
-export function Answer(props: AnswerProps): JSX.Element {
-  const { from, keyName, mayApprove, isOver, send, announce } = props;
-  const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
-  const [reason, setReason] = useState('');
-  const answer = async (decision: 'approve' | 'deny'): Promise<void> => {
-    setState({ text: 'Sending…', isOver: true });
-    try {
-      await send(decision, reason);
-      const text = decision === 'approve' ? 'Approved.' : 'Denied.';
-      setState({ text, isOver: true });
-      announce(`${text} Key: ${keyName}`);
-    } catch (thrown) {
-      const text = errorText(thrown);
-      setState({ text, isOver: false });
-      announce(text);
-    }
-  };
-  // Gives each button a distinct accessible name, because screen readers list buttons without
-  // context.
-  const buttonContext = (
-    <span class="out">
-      {' '}
-      request from {from} for key {keyName}
-    </span>
-  );
-  return (
-    <>
-      <div class="answer">
-        <label>
-          Reason (optional){buttonContext}
-          <input
-            type="text"
-            value={reason}
-            maxLength={LIMITS.policyReasonBytes}
-            disabled={isOver || state?.isOver === true}
-            onInput={(event) => setReason(event.currentTarget.value)}
-          />
-        </label>
-        <button
-          type="button"
-          class="main"
-          disabled={!mayApprove || isOver || state?.isOver === true}
-          onClick={() => void answer('approve')}
-        >
-          Approve{buttonContext}
-        </button>
-        <button
-          type="button"
-          disabled={isOver || state?.isOver === true}
-          onClick={() => void answer('deny')}
-        >
-          Deny{buttonContext}
-        </button>
-      </div>
-      {(isOver || state !== undefined) && (
-        <p class="soft">
-          <Text of={state?.text ?? NOT_PENDING} />
-        </p>
-      )}
-    </>
   );
 }

@@ -6,15 +6,18 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { callerText } from '../base/caller-text.ts';
+import { callerName, callerText } from '../base/caller-text.ts';
 import { counted } from '../base/counted.ts';
 import { escapeText } from '../base/escape.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { LocalRequest, LocalRequests, LocalReview } from '../client/local-approvals.ts';
 import { decodeError } from '../client/responses.ts';
-import { Answer, Note, Requester, useStableRows } from './approvals.tsx';
+import { NOT_PENDING, useStableRows } from './approvals.tsx';
+import { Caller } from './caller.tsx';
 import { Command } from './command.tsx';
 import { Details } from './details.tsx';
 import { ago, errorText, span } from './labels.ts';
+import { Text } from './text.tsx';
 import { isLocalLogin, storedBearer } from './token.ts';
 
 const POLL_MS = 2_000;
@@ -136,5 +139,101 @@ function Row({
         announce={announce}
       />
     </li>
+  );
+}
+
+/** Emphasizes the person or program. Without a label, the host itself is the requester. */
+const Requester = (props: {
+  readonly label: string | undefined;
+  readonly host: string;
+}): JSX.Element =>
+  props.label === undefined ? (
+    <Caller of={{ name: props.host }} />
+  ) : (
+    <>
+      <Caller of={callerName(props.label, 'reported')} /> on <Text of={props.host} />
+    </>
+  );
+
+function Note({ text }: { readonly text: string | undefined }): JSX.Element | null {
+  if (text === undefined) return null;
+  return (
+    <p class="soft">
+      Note from the requester (not verified): “<bdi>{escapeText(text)}</bdi>”
+    </p>
+  );
+}
+
+interface AnswerProps {
+  readonly announce: Announce;
+  readonly from: string;
+  readonly keyName: string;
+  /** False until the message is displayed. */
+  readonly mayApprove: boolean;
+  readonly isOver: boolean;
+  readonly send: (decision: 'approve' | 'deny', reason: string) => Promise<unknown>;
+}
+
+/** The buttons that approve and deny a request, and the outcome. */
+function Answer(props: AnswerProps): JSX.Element {
+  const { from, keyName, mayApprove, isOver, send, announce } = props;
+  const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
+  const [reason, setReason] = useState('');
+  const answer = async (decision: 'approve' | 'deny'): Promise<void> => {
+    setState({ text: 'Sending…', isOver: true });
+    try {
+      await send(decision, reason);
+      const text = decision === 'approve' ? 'Approved.' : 'Denied.';
+      setState({ text, isOver: true });
+      announce(`${text} Key: ${keyName}`);
+    } catch (thrown) {
+      const text = errorText(thrown);
+      setState({ text, isOver: false });
+      announce(text);
+    }
+  };
+  // Gives each button a distinct accessible name, because screen readers list buttons without
+  // context.
+  const buttonContext = (
+    <span class="out">
+      {' '}
+      request from {from} for key {keyName}
+    </span>
+  );
+  return (
+    <>
+      <div class="answer">
+        <label>
+          Reason (optional){buttonContext}
+          <input
+            type="text"
+            value={reason}
+            maxLength={LIMITS.policyReasonBytes}
+            disabled={isOver || state?.isOver === true}
+            onInput={(event) => setReason(event.currentTarget.value)}
+          />
+        </label>
+        <button
+          type="button"
+          class="main"
+          disabled={!mayApprove || isOver || state?.isOver === true}
+          onClick={() => void answer('approve')}
+        >
+          Approve{buttonContext}
+        </button>
+        <button
+          type="button"
+          disabled={isOver || state?.isOver === true}
+          onClick={() => void answer('deny')}
+        >
+          Deny{buttonContext}
+        </button>
+      </div>
+      {(isOver || state !== undefined) && (
+        <p class="soft">
+          <Text of={state?.text ?? NOT_PENDING} />
+        </p>
+      )}
+    </>
   );
 }

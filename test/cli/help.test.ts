@@ -84,7 +84,6 @@ describe('--help', () => {
       'network',
       'files',
       'recovery',
-      'compatibility',
       'settings',
       'errors',
       'findings',

@@ -13,7 +13,6 @@ import type { TokenInfo, TokenStore } from '../../auth/token-store.ts';
 import { flagParam } from '../../base/api-input.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { defaultTokenName } from '../../base/named-token.ts';
 import { formatToken } from '../../base/token-text.ts';
 import * as s from '../../schemas/token-schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
@@ -21,7 +20,7 @@ import { operation, type RouteTable } from '../core/operation.ts';
 /** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */
 function unusedName(tokens: TokenStore, permission = 'token'): string {
   const taken = new Set(tokens.list().map(({ name }) => name));
-  const base = defaultTokenName(permission);
+  const base = permission.replaceAll(/[^A-Za-z0-9._-]+/g, '-').slice(0, 32);
   let name = base;
   for (let n = 2; taken.has(name); n++) name = `${base}-${n}`;
   return name;

@@ -65,8 +65,15 @@ export const GROUPS = {
     'notify',
     'bundle',
   ],
-  'Back up and recover': ['recovery', 'snapshot', 'salvage', 'resume', 'offline'],
-  Compatibility: ['backup', 'restore'],
+  'Back up and recover': [
+    'recovery',
+    'snapshot',
+    'salvage',
+    'resume',
+    'offline',
+    'backup',
+    'restore',
+  ],
   'Other commands': ['mcp', 'queue', 'completion', 'version'],
 } as const satisfies HelpGroups;
 
@@ -108,15 +115,8 @@ const TOPICS: Readonly<Record<string, Topic>> = {
     },
     notes: [
       '`bzzz status` lists the remaining steps of a restore or replacement.',
+      '`backup` and `restore` only read existing host backups.',
       'See docs/how-to/back-up.md and docs/how-to/restore.md.',
-    ],
-  },
-  compatibility: {
-    summary: 'Existing host backups',
-    groups: only('Compatibility'),
-    notes: [
-      'Existing host backups still restore. To back up a cluster, use `bzzz snapshot save`.',
-      'See docs/how-to/back-up.md.',
     ],
   },
 };

@@ -3,8 +3,8 @@
  * log and for approvals.
  * @module
  */
+import { userInfo } from 'node:os';
 import { USER_HEADER, USER_NAME } from '../../base/token-text.ts';
-import { loginName } from '../../system/login-name.ts';
 
 /** Names the Unix user. Under `sudo`, that is the user who ran `sudo`. */
 export function userHeaders(
@@ -12,4 +12,13 @@ export function userHeaders(
 ): Readonly<Record<string, string>> {
   const user = env.SUDO_USER || loginName();
   return user !== undefined && USER_NAME.test(user) ? { [USER_HEADER]: user } : {};
+}
+
+function loginName(): string | undefined {
+  try {
+    return userInfo().username;
+  } catch {
+    // The user ID has no entry in the password database, which is common in containers.
+    return undefined;
+  }
 }

@@ -217,7 +217,6 @@ export function whileRunning<T>(
       if (needsApproval) context.io.err.write(`${visible(text)}\n`);
       else context.inform(text);
     }
-    if (needsApproval) printer.deadline(session);
     return false;
   });
 }

@@ -63,11 +63,7 @@ export class Requester {
     const { deps, self, clusterId } = this.#services;
     const { clock } = deps;
     const { requestedBy, deadline, signal, evidence } = job;
-    const client = {
-      requester: self,
-      requestedBy,
-      evidence,
-    };
+    const client = { requester: self, requestedBy, evidence };
     const count = 'points' in input ? input.points.length : 1;
     const allowedKey = (): KeyInfo => {
       const current = checkMayDecrypt(keyId, self, this.#services);

@@ -154,10 +154,7 @@ export class Tally {
   get isLimited(): boolean {
     const isPending = ({ status, askAt }: HolderState): boolean =>
       status === 'unavailable' && askAt === Number.POSITIVE_INFINITY;
-    return this.#needsLimited && !this.#holders.some(isPending);
-  }
-
-  get #needsLimited(): boolean {
+    if (this.#holders.some(isPending)) return false;
     const { threshold } = this.request.key;
     const willing = this.#with('answered').length;
     return willing < threshold && willing + this.#with('limited').length >= threshold;
