@@ -44,7 +44,6 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     to: 6,
     steps: [
-      // One step on each line.
       migrateElection,
       migrateTokens,
       migrateSessions,
