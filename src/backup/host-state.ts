@@ -134,7 +134,10 @@ export class HostStateReader {
 
   /** Returns the plaintext of the host seal, which the caller wipes. Equal states give equal bytes. */
   async encoded(): Promise<Uint8Array> {
-    const recoveryList = await this.#recoveryRows();
+    const recoveryList = await Array.fromAsync(
+      this.#deps.store.sub(RECOVERY_TABLE).entries(),
+      ([key, value]): Row => [key, new Uint8Array(value)],
+    );
     const listener = await this.#listener();
     const identity = new Uint8Array(privateKeyToProtobuf(this.#deps.files.key));
     const { current } = this.#deps.accessLists.replica;
@@ -165,14 +168,6 @@ export class HostStateReader {
     const bytes = encode({ ...state, tokens, omittedTokens: this.#omittedTokens });
     wipe(bare, identity, listener.tlsKey ?? NO_DATA);
     return bytes;
-  }
-
-  async #recoveryRows(): Promise<Row[]> {
-    const rows: Row[] = [];
-    for await (const [key, value] of this.#deps.store.sub(RECOVERY_TABLE).entries()) {
-      rows.push([key, new Uint8Array(value)]);
-    }
-    return rows;
   }
 
   /** An unreadable TLS key must not prevent a snapshot of the shares. */

@@ -17,6 +17,9 @@ export const isUnsupportedVersion = (version: string): boolean =>
 export const omittedByPreviousRelease = <T>(schema: { exactOptional(): T }): T =>
   schema.exactOptional();
 
+/** Marks a field of a message that only a host of 0.7 reads, and that it requires. */
+export const readByPreviousRelease = <T>(schema: T): T => schema;
+
 /** A host of 0.7 requires this field in an announcement, but does not read it. */
 export const ANNOUNCED_CONFIG_HASH = { configHash: '' } as const;
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
-import { counted } from '../../base/counted.ts';
+import { assert } from '../../base/errors.ts';
 import {
   isStandardSuite,
   type MessageFormat,
@@ -14,7 +14,7 @@ import {
 import { formatPath } from '../../threshold/derivation/path.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import type { DecodingKey, SigningRequest } from '../policy/request.ts';
-import { contentRows, type Detail, listRow, row } from './detail.ts';
+import { contentRows, type Detail, row } from './detail.ts';
 import { personalMessageDetails, transactionDetails, typedDataDetails } from './ethereum.ts';
 import { jwsDetails } from './jws.ts';
 import { minisignDetails } from './minisign.ts';
@@ -84,26 +84,11 @@ function sniffedFormatRows({ fields: { resembles } }: ParsedMessage): readonly D
 export const messageDetails = (input: MessageInput, parsed: ParsedMessage): readonly Detail[] =>
   DECODERS[parsed.form](input, parsed) ?? contentRows(input.message);
 
-/** Like {@link messageDetails}, for a request whose message may be too large to hold in memory. */
+/** Like {@link messageDetails}, followed by the key that would sign. The message must be in memory. */
 export function requestDetails(request: SigningRequest<DecodingKey>): readonly Detail[] {
   const { key, message, shown: preimage, derived, parsed } = request;
-  if (message instanceof Uint8Array) {
-    const [suite, groupKey] = [key.suite, derived.publicKey];
-    const input = { message, preimage, groupKey, ...(isStandardSuite(suite) ? { suite } : {}) };
-    const { revoking } = parsed().fields;
-    return [
-      ...(Array.isArray(revoking) ? [listRow('revoking', revoking)] : []),
-      ...messageDetails(input, parsed()),
-      ...signerRows(request),
-    ];
-  }
-  return [
-    row('size', counted(message.length, 'byte')),
-    row(
-      'warning',
-      'too large to display; compare the SHA-256 hash with the output of `sha256sum FILE`',
-    ),
-    ...sniffedFormatRows(parsed()),
-    ...signerRows(request),
-  ];
+  assert(message instanceof Uint8Array, 'a message on disk cannot be displayed');
+  const [suite, groupKey] = [key.suite, derived.publicKey];
+  const input = { message, preimage, groupKey, ...(isStandardSuite(suite) ? { suite } : {}) };
+  return [...messageDetails(input, parsed()), ...signerRows(request)];
 }

@@ -8,7 +8,10 @@ import type { KeyId, SessionId } from '../../../base/brands.ts';
 import { TOPIC_BUDGETS } from '../../../base/budgets.ts';
 import { field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { HOST_APPROVAL_MESSAGES as OLD } from '../../../base/previous-release.ts';
+import {
+  HOST_APPROVAL_MESSAGES as OLD,
+  readByPreviousRelease,
+} from '../../../base/previous-release.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { PROOF_BYTES } from '../../../threshold/decrypt/dleq.ts';
 import { HASH_BYTES, POINT_BYTES } from '../../../threshold/decrypt/groups.ts';
@@ -64,7 +67,10 @@ const request = z.discriminatedUnion('type', [
     epoch: field.uint,
     link: field.hash<SessionId>(),
     input,
-    origin: wireObject(originFields),
+    origin: wireObject({
+      by: originFields.by,
+      remainingMs: readByPreviousRelease(originFields.remainingMs),
+    }),
     operationId: operationIdSchema,
     evidence: evidenceSchema.exactOptional(),
   }),
