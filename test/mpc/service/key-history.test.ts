@@ -333,6 +333,24 @@ describe('a host that was restored from a backup', () => {
     await sign(c, 'short');
   });
 
+  it('asks again if a holder did not respond', async () => {
+    await restored();
+    const [, b, c] = fixture.nodes;
+    const { net } = fixture.cluster;
+    const isComparison = ({ topic }: { topic: string }) => topic === TOPICS.keyState;
+    await converged([fixture.nodes[0], c]);
+    net.tamper = (frame) => (isComparison(frame) ? 'drop' : 'pass');
+    await fixture.cluster.boot(b);
+    c.party.peerConnected(b.peerId);
+    const lost = () => net.frames.filter((frame) => isComparison(frame) && frame.to === b.peerId);
+    await until(
+      'three comparisons have failed',
+      () => lost().filter(({ from }) => from === c.peerId).length >= 3,
+    );
+    net.tamper = () => 'pass';
+    await until('it is confirmed', () => c.party.key(key).status === 'active');
+  });
+
   it('is not confirmed by holders with a different configuration', async () => {
     fixture = await KeyFixture.start(3);
     const [a, b, c] = fixture.nodes;
