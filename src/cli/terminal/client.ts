@@ -195,9 +195,9 @@ export class ControlClient implements HostClient {
   /** A login names the defaults, because it can fail over to any host. */
   #queryOf(route: string, { query, json }: ClientCall): NonNullable<ClientCall['query']> {
     const { consistent } = this.#options;
-    const chosen =
-      consistent === undefined ? query : { ...chosenConsistency(route, consistent), ...query };
-    return { ...chosen, ...(this.login && explicitConsistency(route, chosen, Object(json))) };
+    const chosen = consistent === undefined ? {} : chosenConsistency(route, consistent);
+    if ('consistent' in chosen) return { ...chosen, ...query };
+    return { ...query, ...(this.login && explicitConsistency(route, query, Object(json))) };
   }
 
   /**
