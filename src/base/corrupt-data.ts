@@ -4,8 +4,8 @@
  * @module
  */
 
-import { BzzzError, errorText } from '../base/errors.ts';
-import { RESTORE_OR_SALVAGE } from '../base/hints.ts';
+import { BzzzError, errorText } from './errors.ts';
+import { RESTORE_OR_SALVAGE } from './hints.ts';
 
 /** @param what the name of the file or database row. */
 export const corruptData = (what: string, cause: unknown, hint = RESTORE_OR_SALVAGE): BzzzError =>

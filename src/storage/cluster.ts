@@ -10,13 +10,13 @@ import { randomBytes } from 'node:crypto';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { utf8Bytes } from '../base/bytes.ts';
+import { corruptData } from '../base/corrupt-data.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { withoutSpace } from '../base/file-text.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeySource } from '../mpc/keys/keyfile.ts';
 import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../roster/invitation.ts';
-import { corruptData } from './corrupt-data.ts';
 import type { DataDirPaths } from './datadir.ts';
 import { readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
 

@@ -11,10 +11,10 @@ import { createList, type SignedList } from '../access/list.ts';
 import type { ClusterId } from '../base/brands.ts';
 import { compareText, taggedHashHex } from '../base/bytes.ts';
 import { check, decode, encode } from '../base/codec.ts';
+import { corruptData } from '../base/corrupt-data.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { RecoveryPublicKey } from '../mpc/protection/recovery-key.ts';
 import { checkRecoveryLines, type RecoveryLine } from '../mpc/protection/recovery-list.ts';
-import { corruptData } from './corrupt-data.ts';
 import { type DataDirPaths, readPrivateFile, writePrivateFile } from './datadir.ts';
 import { completeSetup } from './legacy.ts';
 

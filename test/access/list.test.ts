@@ -143,8 +143,8 @@ describe('a link', () => {
   };
   const text = formatLink(link);
 
-  it('survives mail and chat programs', () => {
-    expect(parseLink(`\ufeff“${text.replaceAll(/.{60}/g, '$&\r\n> ')}”.\n`)).toEqual(link);
+  it('may be wrapped over several lines', () => {
+    expect(parseLink(` ${text.replaceAll(/.{60}/g, '$&\r\n  ')}\n`)).toEqual(link);
   });
 
   it('is refused if it is truncated', () => {

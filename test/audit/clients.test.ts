@@ -103,7 +103,7 @@ it.each([
     return [line[2], line[5]];
   };
   expect(cells(false)).toEqual([caller, subject]);
-  expect(cells(true)).toEqual([actor, '']);
+  expect(cells(true)).toEqual([actor, subject]);
 });
 
 it.each([

@@ -263,16 +263,23 @@ describe('status and peers', () => {
       h.node.set('status', async () => ({ ...before, ...change }));
       return (await run(['status'])).stdout;
     };
-    const led = await shown({ voters: 3, warnings: [] });
+    const led = await shown({ voters: 3, warnings: [], warningDetails: [] });
     expect(led).toMatch(new RegExp(`^leader +${PEER_A} \\(this host\\)$`, 'm'));
     expect(led).toMatch(/^term +7$/m);
     expect(led).toMatch(/^voters +3$/m);
     expect(led).not.toContain('warning');
     const warnings = ['4 voters tolerate no more failures than 3', 'no leader'];
-    const lost = await shown({ leader: null, term: 9, voters: 4, warnings, ready: false });
+    const warningDetails = warnings.map((text) => ({
+      id: text,
+      severity: 'warning' as const,
+      text,
+      remedy: `wait ${text.length}`,
+    }));
+    const lost = await shown({ leader: null, term: 9, voters: 4, warningDetails, ready: false });
     expect(lost).toMatch(/^leader +none$/m);
     expect(lost).toMatch(/^term +9$/m);
-    for (const text of warnings) expect(lost).toMatch(new RegExp(`^warning +${text}$`, 'm'));
+    for (const text of warnings)
+      expect(lost).toMatch(new RegExp(`^warning +${text}: wait \\d+$`, 'm'));
     expect(await shown({ leader: { peerId: PEER_B, term: 7 } })).toMatch(
       new RegExp(`^leader +${PEER_B} \\(shelf\\)$`, 'm'),
     );

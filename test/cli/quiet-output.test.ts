@@ -53,7 +53,7 @@ it('`audit --follow` keeps its column headings', async () => {
     .toMatch(/^LINE +TIME +ACTOR +ACTION +OUTCOME +ABOUT\n/);
 });
 
-it('`audit --follow` adds neither the Unix user nor the name of a token', async () => {
+it('`audit --follow` names the token, but not the Unix user', async () => {
   const row: AuditRow = {
     seq: 7,
     prev: 'ab'.repeat(32),
@@ -69,7 +69,7 @@ it('`audit --follow` adds neither the Unix user nor the name of a token', async 
   expect(await output('audit')).toMatch(/ owner \(Unix user ada\) +token\.create +ok +deploy\n/);
   await expect
     .poll(follow('audit --follow --quiet'), WAIT)
-    .toMatch(/ owner +token\.create +ok *\n/);
+    .toMatch(/ owner +token\.create +ok +deploy\n/);
 });
 
 it('`config diff` keeps its table and its status lines', async () => {

@@ -4,14 +4,14 @@
  * CA's certificates. Such a root stays in use until `cert ca` replaces it.
  * @module
  */
-import { equalBytes } from '../base/bytes.ts';
-import { EXTENSION } from '../formats/x509-ids.ts';
-import type { Extension } from '../formats/x509-parts.ts';
-import { parseSubtree } from '../formats/x509-subtrees.ts';
-import type { Chain, ManagedKey } from './types.ts';
-import { extensionOf } from './x509/fields.ts';
-import { constraintsExtension } from './x509/name-constraints.ts';
-import { readSignedCertificate } from './x509/pem.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { EXTENSION } from '../../formats/x509-ids.ts';
+import type { Extension } from '../../formats/x509-parts.ts';
+import { parseSubtree } from '../../formats/x509-subtrees.ts';
+import type { Chain, ManagedKey } from '../types.ts';
+import { extensionOf } from './fields.ts';
+import { constraintsExtension } from './name-constraints.ts';
+import { readSignedCertificate } from './pem.ts';
 
 type Key = Pick<ManagedKey, 'ca'>;
 

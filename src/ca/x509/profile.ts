@@ -19,7 +19,6 @@ import {
 } from '../../formats/x509-parts.ts';
 import { certificateProblem } from '../../formats/x509-profile.ts';
 import { isAuthority, readPurposes, readUsages } from '../../formats/x509-rights.ts';
-import { hasLegacyRoot, legacyConstraints } from '../legacy.ts';
 import { CA_LIMITS, type Chain, HOUR_MS, type Leaf } from '../types.ts';
 import {
   checkPath,
@@ -39,6 +38,7 @@ import {
   subjectText,
   type Validity,
 } from './fields.ts';
+import { hasLegacyRoot, legacyConstraints } from './legacy.ts';
 import { complexityProblem, forbiddenName, type Named } from './name-constraints.ts';
 import { EMPTY_NAME } from './names.ts';
 import { hasCanonicalWrapper, readSignedCertificate } from './pem.ts';

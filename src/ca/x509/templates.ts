@@ -12,7 +12,6 @@ import { publicKeyInfo, signatureAlgorithm } from '../../formats/x509-key.ts';
 import { type Certificate, type Extension, encodeTime } from '../../formats/x509-parts.ts';
 import { encodeRequest } from '../../formats/x509-request.ts';
 import type { X509CaConfig } from '../../mpc/types.ts';
-import { legacyConstraints } from '../legacy.ts';
 import { type Chain, CLOCK_SKEW_MS, DAY_MS, MAX_ROOT_DAYS, type ManagedKey } from '../types.ts';
 import {
   authorityKeyId,
@@ -26,6 +25,7 @@ import {
   type Validity,
   validityFrom,
 } from './fields.ts';
+import { legacyConstraints } from './legacy.ts';
 import { constraintsExtension } from './name-constraints.ts';
 import { EMPTY_NAME, hostAltName } from './names.ts';
 import { readSignedCertificate } from './pem.ts';

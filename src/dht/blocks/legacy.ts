@@ -2,8 +2,8 @@
  * Completes stored data that needs this host's signature, and that no migration can therefore write.
  * @module
  */
-import type { StatementStore } from './blocks/statement-store.ts';
-import type { BlockStore } from './blocks/store.ts';
+import type { StatementStore } from './statement-store.ts';
+import type { BlockStore } from './store.ts';
 
 /** Whether this host's journal shows that the content was stored through this host. */
 export type WasStoredHere = (root: string) => Promise<boolean>;

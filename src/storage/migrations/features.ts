@@ -6,8 +6,9 @@
 import { z } from 'zod';
 import { field } from '../../base/codec.ts';
 import type { KeyValue } from '../../base/ports.ts';
-import { MARKED_LISTS, type MarkedList } from '../list-markers.ts';
 import { readRow } from './rows.ts';
+
+const MARKED_LISTS = ['recovery', 'access'] as const;
 
 const rowSchema = z.object({ v: field.uint, features: z.array(z.string()).default([]) });
 
@@ -19,7 +20,7 @@ const rowSchema = z.object({ v: field.uint, features: z.array(z.string()).defaul
 export async function listsAmongFeatures(
   root: KeyValue,
   fileFormat = 1,
-): Promise<readonly MarkedList[]> {
+): Promise<readonly (typeof MARKED_LISTS)[number][]> {
   const row = readRow(rowSchema, await root.get('node!format'));
   if (fileFormat >= 3 && fileFormat <= 5 && (row?.v ?? 1) < fileFormat) return MARKED_LISTS;
   return MARKED_LISTS.filter((list) => row?.features.includes(list));

@@ -12,9 +12,9 @@
  */
 import { z } from 'zod';
 import { decode, encode, field } from '../../base/codec.ts';
+import { corruptData } from '../../base/corrupt-data.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
-import { corruptData } from '../corrupt-data.ts';
 import { readRow } from './rows.ts';
 import { DATA_FORMAT, MIGRATIONS, type Migration } from './table.ts';
 import { Transaction } from './transaction.ts';

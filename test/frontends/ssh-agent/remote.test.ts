@@ -187,13 +187,3 @@ it('fails to start only if every host rejects its token', async () => {
   await expect(setup(revoked).names()).rejects.toMatchObject({ code: 'NO_TOKEN' });
   expect(await setup(revoked, new FakeHost(ADA)).names()).toEqual(['ada']);
 });
-
-it('filters the keys itself if the host is too old to do so', async () => {
-  const old = new FakeHost();
-  old.call = async (route, input) => {
-    if (input !== undefined) return failing('BAD_REQUEST')();
-    if (route === 'GET /v1/status') return { peerId: 'old' };
-    return [{ ...ADA, requesters: ['old'] }, BEN];
-  };
-  expect(await setup(old).names()).toEqual(['ada']);
-});

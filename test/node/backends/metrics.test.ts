@@ -10,7 +10,7 @@ describe('the Prometheus text', () => {
     const lines = (await prometheusText(INPUT)).split('\n');
     const values = lines.filter((line) => line !== '' && !line.startsWith('#'));
     expect(values).toEqual([
-      'bzzz_info{version="0.1.0"} 1',
+      'bzzz_info{version="VERSION"} 1',
       'bzzz_mock_requests_total{component="dht"} 3',
       'bzzz_real_requests_total{component="dht"} 5',
       'bzzz_fallback_events_total{component="dht"} 2',

@@ -137,24 +137,10 @@ describe('the cluster overview', () => {
     expect([found.total, found.found, found.rows.length]).toEqual([4_000, 111, 50]);
   });
 
-  it('describes pending approvals, with a command for those that need the command line', () => {
+  it('describes the key changes that wait for this host, with the command that approves each', () => {
     const times = { createdAt: 'a', expiresAt: 'b', initiator: 'cellar' };
     const sessions = [
-      {
-        sessionId: '11',
-        ...times,
-        needs: 1,
-        approval: {
-          state: 'waiting',
-          key: 'release',
-          purpose: 'v2',
-          requester: 'shed',
-          messageHash: 'ab',
-          messageSize: 5,
-          what: { text: 'a letter' },
-        },
-      },
-      { sessionId: '22', ...times, approval: { state: 'approved' } },
+      { sessionId: '22', ...times, change: { state: 'open', answer: 'approved' } },
       {
         sessionId: '3'.repeat(64),
         ...times,
@@ -162,13 +148,6 @@ describe('the cluster overview', () => {
       },
     ] as unknown as SessionResponse[];
     expect(look({ sessions }).questions).toMatchObject([
-      {
-        key: 'release',
-        purpose: 'v2',
-        asker: 'shed',
-        message: { hash: 'ab', size: 5, text: 'a letter' },
-        command: null,
-      },
       {
         key: 'coins',
         purpose: 'permanent retirement',

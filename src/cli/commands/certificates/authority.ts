@@ -5,9 +5,9 @@
  */
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { correctedRootWarning, hasLegacyRoot } from '../../../ca/legacy.ts';
 import { DAY_MS } from '../../../ca/types.ts';
 import { CA_EXTENSIONS, subjectText, timeText, validityFrom } from '../../../ca/x509/fields.ts';
+import { correctedRootWarning, hasLegacyRoot } from '../../../ca/x509/legacy.ts';
 import { isSameName, parseSubject } from '../../../ca/x509/names.ts';
 import { pemText } from '../../../ca/x509/pem.ts';
 import { certificateMessage, requestMessage, rootFields } from '../../../ca/x509/templates.ts';
