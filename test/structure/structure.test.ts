@@ -126,6 +126,15 @@ describe('the source tree', () => {
     expect(new Set(ports)).toEqual(new Set(['Random']));
   });
 
+  it('names a release only in the migrations, the legacy modules and previous-release.ts', () => {
+    const mayName = /^src\/storage\/migrations\/|\/legacy(?:\/|\.ts$)|\/previous-release\.ts$/;
+    const release =
+      /\b(?:releases?|versions?|bzzz|since|before|until|runs?|(?:daemon|host|client|command|peer)s? of) 0\.[1-9]\d*\b|\b0\.[1-9]\d* (?:or (?:earlier|later)|hosts?|daemons?|clients?)\b/i;
+    const naming = sources('src').filter((file) => release.test(read(file)));
+    expect(naming).toContain('src/base/previous-release.ts');
+    expect(naming.filter((file) => !mayName.test(file))).toEqual([]);
+  });
+
   it('has no import cycles between folders', () => {
     const imports = new Map<string, Set<string>>();
     for (const file of sources('src')) {
