@@ -4,18 +4,18 @@
  * their ratio with its 95% confidence interval, and the target. CPU times are summed over all hosts.
  *
  *     Row           Figure                                                 Reference
- *     start         CPU time to start three daemons, until all are ready   release 0.4
- *     sign-cpu      CPU time of a 2-of-3 Ed25519 signature                 release 0.4
+ *     start         CPU time to start three daemons, until all are ready   previous release
+ *     sign-cpu      CPU time of a 2-of-3 Ed25519 signature                 previous release
  *     sign-latency  Latency of that signature                              Vault Transit
- *     put-cpu       CPU time of a 256-byte put to a majority               release 0.4
+ *     put-cpu       CPU time of a 256-byte put to a majority               previous release
  *     put-latency   Latency of that put                                    etcd
- *     command       CPU time of the command `bzzz sign`, without daemons   release 0.4
+ *     command       CPU time of the command `bzzz sign`, without daemons   previous release
  *     encrypt       CPU time of `bzzz encrypt`                             age
  *     decrypt       CPU time of `bzzz decrypt`                             age
  *     idle-cpu      CPU time per second of five idle hosts                 etcd
- *     idle-memory   Resident memory per idle host, and its private part    release 0.4
+ *     idle-memory   Resident memory per idle host, and its private part    previous release
  *
- * `release_ratio` compares release 0.4 with the same reference. Options:
+ * `release_ratio` compares the previous release with the same reference. Options:
  *
  *     --only ROW,...   the rows to measure (all)
  *     --old PATH       a built checkout of the release, or its bin/bzzz (built from the git history)
@@ -34,7 +34,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import { bzzzPath, Cluster } from '../test/support/cluster.ts';
-import { commitOf, openOldRelease } from '../test/support/old-release.ts';
+import { openOldRelease } from '../test/support/old-release.ts';
 import { lacks } from '../test/support/programs.ts';
 import { anonymousMb, childrenCpuMs, cpuLaps, cpuOf, type Processes, residentMb } from './cpu.ts';
 import { ETCD_DEFAULTS, EtcdCluster } from './etcd.ts';
@@ -48,12 +48,12 @@ import { mean, quantiles, ratioOfMeans, report, round, timed } from './stats.ts'
 import { startVault } from './vault.ts';
 
 const ROWS = {
-  start: { unit: 'ms', reference: 'release', target: 0.7 },
-  'sign-cpu': { unit: 'ms', reference: 'release', target: 0.75 },
+  start: { unit: 'ms', reference: 'release', target: 1.1 },
+  'sign-cpu': { unit: 'ms', reference: 'release', target: 1.1 },
   'sign-latency': { unit: 'ms', reference: 'vault', target: 14 },
-  'put-cpu': { unit: 'ms', reference: 'release', target: 0.7 },
+  'put-cpu': { unit: 'ms', reference: 'release', target: 1.1 },
   'put-latency': { unit: 'ms', reference: 'etcd', target: 3.5 },
-  command: { unit: 'ms', reference: 'release', target: 0.85 },
+  command: { unit: 'ms', reference: 'release', target: 1.1 },
   encrypt: { unit: 'ms', reference: 'age', target: 2.5 },
   decrypt: { unit: 'ms', reference: 'age', target: 2.5 },
   'idle-cpu': { unit: 'ms/s', reference: 'etcd', target: 0.45 },
@@ -99,7 +99,7 @@ const selected = values.only.split(',').filter((row): row is Row => {
 const wants = (...rows: readonly Row[]): boolean => rows.some((row) => selected.includes(row));
 
 function releaseProgram(): string {
-  if (values.old === undefined) return openOldRelease(commitOf('0.4.0')).program;
+  if (values.old === undefined) return openOldRelease().program;
   return resolve(values.old, statSync(values.old).isDirectory() ? 'bin/bzzz' : '');
 }
 

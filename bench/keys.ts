@@ -1,18 +1,12 @@
 /**
  * Measures how the number of keys affects signing, lookup by name, `status` and a restart. Runs
- * three daemons with 400 and then 4,000 keys (`--counts 400,4000`), with a noble baseline. With the
- * last count, one host then starts in turns with this version and with the previous release, on the
- * same data.
+ * three daemons with 400 and then 4,000 keys (`--counts 400,4000`), with a noble baseline.
  */
 import { parseArgs } from 'node:util';
 import type { ClusterId } from '../src/base/brands.ts';
 import { openStore } from '../src/storage/store.ts';
-import { bzzzPath, type TestNode } from '../test/support/cluster.ts';
 import { manyKeys } from '../test/support/many-keys.ts';
-import { openOldRelease } from '../test/support/old-release.ts';
 import { testRandom, testSigner } from '../test/support/world.ts';
-import { cpuMs } from './cpu.ts';
-import { interleave } from './interleave.ts';
 import { nobleSign } from './noble.ts';
 import { createKey, signMany, startSigners } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
@@ -33,31 +27,6 @@ async function addKeys(
     await store.root.sub('keys').batch(ops, { sync: true });
   } finally {
     await store.close();
-  }
-}
-
-/** Times the start of a host until it is ready, with this version and with the last release. */
-async function compareStarts(node: TestNode, keys: number): Promise<void> {
-  const release = openOldRelease();
-  try {
-    const cpu = new Map<string, number>();
-    const times = await interleave([bzzzPath, release.program], RESTARTS, async (program) => {
-      await node.kill();
-      node.program = program;
-      const ms = await timed(() => node.start());
-      cpu.set(program, (cpu.get(program) ?? 0) + cpuMs(node) / RESTARTS);
-      const status = await node.get<{ keys: number }>('/v1/status');
-      if (status.keys !== keys) throw new Error(`${program} loaded ${status.keys} of ${keys} keys`);
-      return [ms];
-    });
-    const [now, old] = [bzzzPath, release.program].map((program) => ({
-      ms: quantiles(times.get(program) ?? []).p50,
-      cpu_ms: round(cpu.get(program) ?? 0),
-    }));
-    const ratio = round((now?.ms ?? 0) / (old?.ms ?? 0));
-    report('keys-start', { keys, now, release: old, ratio });
-  } finally {
-    await node.kill();
   }
 }
 
@@ -108,7 +77,6 @@ try {
     report('keys', { keys: count, ms, errors, noble_ms: noble.ms, sign_ratio: ratio, growth });
     before = ms;
   }
-  await compareStarts(target, known);
 } finally {
   await cluster.stop();
 }

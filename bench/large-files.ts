@@ -4,11 +4,11 @@
  * - `cpu`: CPU time to store a file and to read it, summed over the daemons and the commands, against
  *   kubo. It also reads the files after a restart, when no block has a fingerprint yet. `--mib N` is
  *   the size (256). It needs root, and `ipfs` on the PATH.
- * - `latency`: time to store 64 MiB at a round-trip time of `--rtt MS` (100), against release 0.5.
- *   It needs root and python3.
+ * - `latency`: time to store 64 MiB at a round-trip time of `--rtt MS` (100), against the previous
+ *   release. It needs root and python3.
  * - `memory`: writes one file, kills the writer and reads the file on another host. It reports each
- *   process's peak memory, against release 0.5. `--memory-mib N` is the size (1024), and `--encrypt`
- *   encrypts the file. It needs five times that space in $TMPDIR, which should be on a disk.
+ *   process's peak memory, against the previous release. `--memory-mib N` is the size (1024), and
+ *   `--encrypt` encrypts the file. It needs five times that space in $TMPDIR, which should be on a disk.
  *
  * `--rounds N` is the number of turns in the first two (3). `--old CHECKOUT` names a built checkout of
  * the release, which is otherwise built from the git history.
@@ -24,7 +24,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bzzzPath, Cluster, type TestNode, until } from '../test/support/cluster.ts';
 import { MIB, watchMemory, writeNoise } from '../test/support/large-file.ts';
-import { commitOf, openOldRelease } from '../test/support/old-release.ts';
+import { openOldRelease } from '../test/support/old-release.ts';
 import { childrenCpuMs, cpuOf, type Processes, statusMb } from './cpu.ts';
 import { interleave } from './interleave.ts';
 import { Kubo } from './kubo.ts';
@@ -74,9 +74,7 @@ async function put({ founder, nodes }: Cluster, path: string, ...options: string
 const addressOf = (name: number): string => `ucxl://shared:bench@lab:large/${name}`;
 
 const releaseProgram = (): string =>
-  values.old === undefined
-    ? openOldRelease(commitOf('0.5.0')).program
-    : resolve(values.old, 'bin/bzzz');
+  values.old === undefined ? openOldRelease().program : resolve(values.old, 'bin/bzzz');
 
 function compare(what: string, ours: readonly number[], reference: readonly number[]): void {
   const [bzzz_s, reference_s] = [ours, reference].map((ms) => round(mean(ms) / 1_000));
@@ -150,7 +148,11 @@ async function latency(): Promise<void> {
     writeNoise(file, 64 * MIB, String(turn));
     return [await timed(async () => void (await put(cluster, addressOf(turn))))];
   });
-  compare(`Time to store 64 MiB at ${rtt} ms, against 0.5`, times.get(ours)!, times.get(release)!);
+  compare(
+    `Time to store 64 MiB at ${rtt} ms, against the previous release`,
+    times.get(ours)!,
+    times.get(release)!,
+  );
 }
 
 async function hashOf(path: string): Promise<string> {

@@ -291,11 +291,6 @@ export class Faults {
   }
 }
 
-export function install(
-  round: Round,
-  fault: 'upgrade' | 'downgrade',
-  host: Host,
-  build: Build,
-): Promise<void> {
-  return perform(round, fault, { hosts: [host], inject: () => restart(round, host, build) });
+export function upgrade(round: Round, host: Host, build: Build): Promise<void> {
+  return perform(round, 'upgrade', { hosts: [host], inject: () => restart(round, host, build) });
 }

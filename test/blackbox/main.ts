@@ -21,8 +21,8 @@
  * Clusters:
  *   three, five    That many hosts
  *   hardened       Three hosts that start with an administrator
- *   upgrade        Three hosts. Every other round puts them on the previous release, and upgrades
- *                  them one at a time between other faults.
+ *   upgrade        Three hosts that start on the previous release. The first round upgrades them
+ *                  one at a time between other faults.
  *   resize         One host at first. Each round adds two hosts, or removes the two oldest of five.
  *   replace        Three hosts. Each round replaces all of them in turn, while they are healthy.
  *   replace-lost   The same, but each old host is killed and erased first.

@@ -4,7 +4,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Change, changeHosts } from './changes.ts';
-import { Faults, install, withoutNamespaces } from './faults.ts';
+import { Faults, upgrade, withoutNamespaces } from './faults.ts';
 import { Cluster } from './harness/cluster.ts';
 import type { FileSystem } from './harness/disk.ts';
 import type { Build } from './harness/host.ts';
@@ -27,7 +27,7 @@ interface RunOptions {
   readonly size: number;
   readonly isHardened: boolean;
   readonly build: Build;
-  /** The release from which every other round upgrades. */
+  /** The release on which the hosts start. The first round upgrades them. */
   readonly oldBuild: Build | undefined;
   /** How each round changes the hosts. Such a round lasts until its change is complete. */
   readonly change: Change | undefined;
@@ -93,14 +93,11 @@ export async function run(options: RunOptions): Promise<{ hasPassed: boolean; co
     await sleep(random.pick([0, 3_000, 6_000, 10_000]));
   }
 
-  async function rollingUpgrade(round: Round, from: Build): Promise<void> {
-    for (const host of cluster.hosts) {
-      if (host.build !== from) await install(round, 'downgrade', host, from);
-    }
+  async function rollingUpgrade(round: Round): Promise<void> {
     for (const host of random.shuffle(cluster.hosts)) {
       await nextFault(round);
       if (cluster.hosts.some((one) => one.build === build)) await nextFault(round);
-      await install(round, 'upgrade', host, build);
+      await upgrade(round, host, build);
     }
   }
 
@@ -109,9 +106,9 @@ export async function run(options: RunOptions): Promise<{ hasPassed: boolean; co
   for (let isLast = false; !isLast;) {
     await timed('fill', () => data.addKeys());
     const number = counts.rounds + 1;
-    const from = number % 2 === 1 ? oldBuild : undefined;
-    const round = new Round(cluster, { number, seed, rate, isMixed: from !== undefined });
-    cluster.build = from ?? build;
+    const isMixed = number === 1 && oldBuild !== undefined;
+    const round = new Round(cluster, { number, seed, rate, isMixed });
+    if (!isMixed) cluster.build = build;
     const clients: Promise<Settle>[] = [];
     for (const { start, startsFirst } of workloads) {
       clients.push(start(round));
@@ -119,7 +116,7 @@ export async function run(options: RunOptions): Promise<{ hasPassed: boolean; co
     }
     const faultsEnd = Math.min(end, now() + ROUND_MS);
     await sleep(CALM_MS);
-    if (from) await rollingUpgrade(round, from);
+    if (isMixed) await rollingUpgrade(round);
     const isChanged =
       !change || (await timed('changes', () => changeHosts(change, round, faults, data, log)));
     while (!change && now() < faultsEnd) await nextFault(round);

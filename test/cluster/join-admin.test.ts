@@ -2,7 +2,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { until } from '../support/cluster.ts';
 import { type Machine, Machines } from '../support/guide-machines.ts';
-import { commitOf, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 const JOIN = 'bzzz join INVITATION --admin ada=ada.pub --recovery hosts.txt';
 const BOB = '--admin bob=bob.pub';
@@ -73,23 +72,3 @@ it('tells a waiting host that it has missed a recovery', async () => {
   await machines.follow('attic$ bzzz roster recover --voters attic', 'lab');
   await reports(machines.get('office'), /recovery since this host was first invited.* empty data/);
 }, 600_000);
-
-it.skipIf(oldReleaseMissing(commitOf('0.5.0')))(
-  'is never ignored by release 0.5',
-  async () => {
-    const { program } = openOldRelease(commitOf('0.5.0'));
-    const machines = await founded();
-    const office = machines.get('office');
-    await office.kill('SIGTERM');
-    office.program = program;
-    await office.boot();
-    const { failed } = await machines.attempt(`office$ ${JOIN}`);
-    expect(failed?.output).toContain('daemon is too old');
-    await office.kill();
-    await machines.follow(`office$ ${JOIN}`);
-    office.spawn();
-    await office.ended();
-    expect(await office.log()).toContain('setup.cbor');
-  },
-  600_000,
-);

@@ -10,7 +10,7 @@ import type { SignResponse } from '../../src/mpc/api/responses.ts';
 import type { ReplicasResponse } from '../../src/schemas/dht-schemas.ts';
 import type { PutResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS, mapConcurrently } from '../support/records.ts';
 
 const missing = oldReleaseMissing();
@@ -21,7 +21,6 @@ const TIMEOUT_MS = 120_000;
 const BURST = 40;
 
 describe.skipIf(missing !== undefined)('the results of a burst of signatures', () => {
-  let old: OldRelease;
   let cluster: Cluster;
   let [author, cosigner, newHost, oldHost] = [] as unknown as [
     TestNode,
@@ -52,17 +51,10 @@ describe.skipIf(missing !== undefined)('the results of a burst of signatures', (
   }
 
   beforeAll(async () => {
-    old = openOldRelease();
-    cluster = await Cluster.start(4, { ...LONG_TIMEOUTS, BZZZ_RESOLVER_BACKEND: 'local' });
-    [author, cosigner, newHost, oldHost] = [
-      cluster.node(0),
-      cluster.node(1),
-      cluster.node(2),
-      cluster.node(3),
-    ];
-    await oldHost.kill('SIGTERM');
-    oldHost.program = old.program;
-    await oldHost.start();
+    cluster = await Cluster.start(3, { ...LONG_TIMEOUTS, BZZZ_RESOLVER_BACKEND: 'local' });
+    [author, cosigner, newHost] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    cluster.program = openOldRelease().program;
+    oldHost = await cluster.add();
     await cluster.meshed();
     const participants = [author.peerId, cosigner.peerId];
     const key = { name: 'burst', suite: 'ed25519', threshold: 2, participants };

@@ -41,11 +41,9 @@ async function hasProbedByGossip(node: TestNode): Promise<boolean> {
 it.skipIf(missing !== undefined)(
   'a daemon exchanges gossip with the previous release in both directions',
   async () => {
-    const { program } = openOldRelease();
+    cluster.program = openOldRelease().program;
     expect(await hasProbedByGossip(cluster.founder)).toBe(false);
-    const old = await cluster.prepare();
-    old.program = program;
-    await old.start();
+    const old = await cluster.add();
     await cluster.meshed();
     for (const node of [cluster.founder, old]) {
       await until(`the gossip of ${node.name} arrives`, () => hasProbedByGossip(node), 120_000);

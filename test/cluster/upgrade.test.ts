@@ -1,8 +1,8 @@
 /**
- * Rolling upgrade from the previous release, and downgrade of one host. The tests are consecutive
- * stages of one hardened cluster, which has users, guarded keys and a CA with name constraints. They
- * use only the APIs and the command line, so they do not depend on how either version stores or
- * exchanges its state. A second cluster has no users, and is hardened only after its upgrade.
+ * Rolling upgrade from the previous release, which then refuses the upgraded data. The tests are
+ * consecutive stages of one hardened cluster, which has users, guarded keys and a CA with name
+ * constraints. They use only the APIs and the command line, so they do not depend on how either version
+ * stores or exchanges its state. A second cluster has no users, and is hardened only after its upgrade.
  */
 import { spawn } from 'node:child_process';
 import { createPublicKey, randomBytes, verify, X509Certificate } from 'node:crypto';
@@ -266,12 +266,26 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     }
   }
 
-  /** Restarts a host with another program. The other two must sign while it is down. */
-  async function restart(node: TestNode, program: string, whileDown?: () => Promise<void>) {
+  /** Starts a host while the others are down, so everything that it reports comes from its own disk. */
+  async function startsAloneWithItsData(host: TestNode): Promise<void> {
+    const results = [...stored.values()].filter(({ node }) => node === host);
+    expect(results).toHaveLength(
+      [...keys.values()].filter(({ holders }) => holders.includes(host)).length,
+    );
+    await host.start();
+    await converged();
+    for (const { request, signature } of results) {
+      expect(await post(host, '/v1/sign', request)).toMatchObject({ signature, cached: true });
+    }
+    expect(await host.cli(['audit', 'verify'])).toMatchObject({ code: 0 });
+  }
+
+  /** Restarts a host with this version. The other two must sign while it is down. */
+  async function upgrade(node: TestNode, whileDown?: () => Promise<void>): Promise<void> {
     await node.kill('SIGTERM');
     await whileDown?.();
     await works();
-    node.program = program;
+    node.program = bzzzPath;
     await node.start();
     await cluster.meshed();
     await works();
@@ -338,7 +352,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     await servesUsers();
   });
 
-  it('signs, decrypts and issues with one host upgraded', () => restart(a, bzzzPath));
+  it('signs, decrypts and issues with one host upgraded', () => upgrade(a));
 
   it('creates keys on either version, which both versions can use', async () => {
     for (const [node, name] of [
@@ -472,7 +486,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
   });
 
   it('tells a second upgraded host of a rule change that it missed', () =>
-    restart(b, bzzzPath, () => limit(c, 'two', 700)));
+    upgrade(b, () => limit(c, 'two', 700)));
 
   it('accepts meta with the old host as a participant, and shows it on both versions', async () => {
     const meta = 'ticket 7';
@@ -508,7 +522,7 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     await signsWithinRules();
   });
 
-  it('signs, decrypts and issues with all hosts upgraded', () => restart(c, bzzzPath));
+  it('signs, decrypts and issues with all hosts upgraded', () => upgrade(c));
 
   it('creates, reshares and refreshes keys and changes rules after the upgrade', async () => {
     await create('new', [a, b]);
@@ -518,35 +532,26 @@ describe.skipIf(missing !== undefined)('a hardened cluster of the previous relea
     await refresh(a, 'two');
     await limit(b, 'two', 600);
     await signsWithinRules();
-    // The host must still start on these rows after its downgrade.
+    // The host must start on these rows in the next stage.
     await signsAtPath(c);
   });
 
-  it('loses nothing on a host that is downgraded', async () => {
-    const results = [...stored.values()].filter(({ node }) => node === c);
-    expect(results).toHaveLength(
-      [...keys.values()].filter(({ holders }) => holders.includes(c)).length,
-    );
-    // The host starts alone, so everything that it reports comes from its own disk.
+  it('has lost nothing on the host that was upgraded last', async () => {
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
-    c.program = old.program;
-    await c.start();
-    await converged();
-    for (const { request, signature } of results) {
-      expect(await post(c, '/v1/sign', request)).toMatchObject({ signature, cached: true });
-    }
-    expect(await c.cli(['audit', 'verify'])).toMatchObject({ code: 0 });
+    await startsAloneWithItsData(c);
+  });
+
+  it('is refused by the previous release, which leaves the data usable', async () => {
+    await c.kill('SIGTERM');
+    const { code, stdout, stderr } = await run(old.program, ['daemon'], { env: c.env });
+    expect(stdout + stderr).toContain('SCHEMA_TOO_NEW');
+    expect(code).toBe(1);
+    await startsAloneWithItsData(c);
 
     await Promise.all([a.start(), b.start()]);
     await cluster.meshed();
     await works();
     await servesUsers();
-  });
-
-  it('keeps the changes made on the downgraded host when it is upgraded again', async () => {
-    await limit(c, 'two', 500);
-    await refresh(c, 'three');
-    await restart(c, bzzzPath);
   });
 
   it('has rejected no message between its hosts', async () => {

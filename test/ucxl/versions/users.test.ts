@@ -3,7 +3,6 @@ import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 import { openVersion, signVersion } from '../../../src/ucxl/versions/store/version.ts';
 import { projectRoot, run } from '../../support/cluster.ts';
 import { extractRelease, oldReleaseMissing, PREVIOUS_RELEASE } from '../../support/old-release.ts';
@@ -67,11 +66,9 @@ it.skipIf(oldReleaseMissing())(
     const { id, envelope } = await write(a);
     const script = `
     import { openVersion } from './src/ucxl/versions/store/version.ts';
-    import { readLatestRow } from './src/ucxl/versions/store/admission.ts';
-    console.log(openVersion('${CLUSTER}', Uint8Array.of(${[...envelope]})).id);
-    console.log(readLatestRow(Uint8Array.of(${[...((await a.kv.get(rowKeys.address(page))) ?? [])]})).id);`;
+    console.log(openVersion('${CLUSTER}', Uint8Array.of(${[...envelope]})).id);`;
     const ran = await run(process.execPath, ['--input-type=module', '-e', script], { cwd: root });
-    expect(ran.stdout, ran.stderr).toBe(`${id}\n${id}\n`);
+    expect(ran.stdout, ran.stderr).toBe(`${id}\n`);
   },
   60_000,
 );
