@@ -33,7 +33,7 @@ beforeAll(async () => {
   writeFileSync(join(attic.home, 'app.tar.gz'), Buffer.alloc(100_000, 1));
   await type(attic, 'bzzz key create release --threshold 2 --parties 3');
   await type(attic, steps('access:token'));
-  await type(attic, 'bzzz token create --may operate,approve,sign,write --out all.token');
+  await type(attic, 'bzzz token create --may operate,sign,write --out all.token');
   daemon = `http://127.0.0.1:${port}`;
   const token = readFileSync(join(attic.home, 'all.token'), 'utf8');
   headers = { authorization: `Bearer ${token.trim()}` };

@@ -114,7 +114,7 @@ beforeAll(async () => {
     await everywhere('ed25519', { epoch, status: 'active' });
     await Promise.all([save(`a${epoch}`, 0), save(`b${epoch}`, 1)]);
   }
-  await party.changeRules({ key: 'p256', policy: 'approve' }, forever());
+  await party.changeRules({ key: 'p256', limits: { perMinute: 1_000 } }, forever());
   await party.retireKey({ key: 'ecdsa-p256', wipe: true });
   await everywhere('ecdsa-p256', { status: 'retired' });
   await save('a3', 0);
