@@ -8,7 +8,7 @@ import { type } from '../support/doc-shell.ts';
 import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 it.skipIf(oldReleaseMissing())(
-  'restores a host of each release from a snapshot of the other',
+  'restores the hosts of both releases from the snapshot of either',
   async () => {
     const env = { BZZZ_SNAPSHOT_DIR: 'off', BZZZ_HTTP_LISTEN: '127.0.0.1:0' };
     const cluster = await Cluster.start(2, env, undefined, openOldRelease().program);
@@ -31,26 +31,20 @@ it.skipIf(oldReleaseMissing())(
         node.json(['snapshot', 'save', at(`${node.name}.snap`)]),
       );
     }
-    const restore = async (host: typeof old, file: string): Promise<void> => {
-      await host.kill();
-      rmSync(host.dataDir, { recursive: true });
-      host.program = bzzzPath;
-      const key = ['-i', at(`keys/${host.name}.key`), '--recovery-list', at('hosts.txt')];
-      await host.json([
-        'snapshot',
-        'restore',
-        at(file),
-        ...key,
-        '--hosts',
-        'n1,n2',
-        '--yes',
-        'lab',
-      ]);
-    };
-    await restore(upgraded, 'n1.snap');
-    await restore(old, 'n2.snap');
-    await Promise.all(cluster.nodes.map((node) => node.start()));
-    await until('the key signs', () => old.json(['sign', 'main', '--message', 'restored']));
-    expect((await old.cli(['token', 'ls'])).stdout).toMatch(/vault.*decrypt:\*/);
+    const options = ['--recovery-list', at('hosts.txt'), '--hosts', 'n1,n2', '--yes', 'lab'];
+    // As in the manual, all hosts get the same snapshot. It has only the addresses of its saver's peers.
+    for (const file of ['n1.snap', 'n2.snap']) {
+      await Promise.all(cluster.nodes.map((node) => node.kill()));
+      for (const host of cluster.nodes) {
+        rmSync(host.dataDir, { recursive: true });
+        host.program = bzzzPath;
+        const key = at(`keys/${host.name}.key`);
+        await host.json(['snapshot', 'restore', at(file), '-i', key, ...options]);
+      }
+      await Promise.all(cluster.nodes.map((node) => node.start()));
+      const sign = () => old.json(['sign', 'main', '--message', file]);
+      await until(`the key from ${file} signs`, sign, 60_000, 500);
+      expect((await old.cli(['token', 'ls'])).stdout, file).toMatch(/vault.*decrypt:\*/);
+    }
   },
 );
