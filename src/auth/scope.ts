@@ -275,8 +275,9 @@ function missingPermission(grant: Rights, what: string, scope: Scope, target?: s
   const wanted =
     file === undefined ? [...current, missing] : current.with(current.indexOf(file), `${file}/`);
   const all = shellQuote(wanted.join());
+  const held = current.length === 0 ? 'none' : `only ${current.join(', ')}`;
   return new BzzzError('UNAUTHORISED', `the token ${grant.token} does not allow ${what}`, {
-    why: `the request needs the scope ${missing}, but the token has only ${current.join(', ')}`,
+    why: `the request needs the scope ${missing}, but the token has ${held}`,
     hint: `run \`bzzz token create --name NAME --may ${all}\` on the host; to reuse the token's name, revoke it first`,
     details: { scope },
   });

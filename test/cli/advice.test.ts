@@ -24,6 +24,13 @@ describe('the hint for a missing token permission', () => {
     );
   });
 
+  it('says so if the token has no scope left', () => {
+    const why = 'the request needs the scope read, but the token has none';
+    expect(() => checkScope('read', { token: 'old', may: [] } as never, 'GET /v1/keys')).toThrow(
+      expect.objectContaining({ why }),
+    );
+  });
+
   it('adds the slash that makes a path a directory', () => {
     const root = 'ucxl://shared:files@bzzz:root';
     const file = { token: 'ci', may: [{ scope: 'write', address: `${root}/site` }] } as never;

@@ -48,6 +48,12 @@ it('the list shows rules, guards and CAs after the columns that scripts read', (
   expect(keysText([{ ...KEY, name: 'ca' }], ALL, false)).toContain(` ${KEY.publicKey}  signs`);
 });
 
+it('the list marks a key for named tokens as unconverted, unless it has a guard', () => {
+  const named: KeyView = { ...KEY, limits: { ...KEY.limits, namedTokens: true } };
+  expect(keysText([named], ALL, false)).toContain('but only after its conversion');
+  expect(keysText([{ ...named, guard: { approvals: 0 } }], ALL, false)).not.toContain('conversion');
+});
+
 it.each([
   ['persistent', 'bzzz key refresh release'],
   ['delegate', 'bzzz key reshare release'],

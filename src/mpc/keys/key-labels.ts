@@ -43,13 +43,16 @@ interface Rules {
   readonly ca?: keyof typeof CA_NAMES | undefined;
   readonly decrypts?: boolean | undefined;
   readonly policy?: string | undefined;
+  /** The result of `needsConversion`, if the caller has all of the key's rules. */
+  readonly isUnconverted?: boolean | undefined;
   readonly guard?: { readonly approvals: number } | undefined;
   /** The message formats that the rules name. Undefined if the key has no rules. */
   readonly formats?: readonly string[] | undefined;
 }
 
 /** Such as `signs only SSH certificates, with approval`. */
-export function rulesSummary({ ca, decrypts, policy, guard, formats }: Rules): string {
+export function rulesSummary(rules: Rules): string {
+  const { ca, decrypts, policy, guard, formats, isUnconverted = policy === 'approve' } = rules;
   const names = formats?.map(
     (one) => (Object.hasOwn(FORMAT_NAMES, one) && FORMAT_NAMES[one]) || one,
   );
@@ -57,7 +60,7 @@ export function rulesSummary({ ca, decrypts, policy, guard, formats }: Rules): s
   const use = decrypts ? 'decrypts any ciphertext' : `signs ${signs}`;
   const approval = guard?.approvals
     ? `with ${counted(guard.approvals, 'approval')}`
-    : policy === 'approve' && 'but only after its conversion';
+    : isUnconverted && 'but only after its conversion';
   // The kind of a CA implies its first format.
   const uses = [ca && `is an ${CA_NAMES[ca]}`, !(ca && formats?.length === 1) && use];
   return [...uses, guard && 'only for users (guarded)', approval].filter(Boolean).join(', ');

@@ -54,7 +54,10 @@ describe('adding a guard', () => {
 
   it('needs the same list on the holders of a new key', async () => {
     const { a, b, c, d } = await start();
-    await expect(create(d, a, b)).rejects.toThrow('this host has none');
+    await expect(create(d, a, b)).rejects.toMatchObject({
+      message: expect.stringContaining('this host has none'),
+      hint: expect.stringMatching(/access init NAME --ssh-key FILE.*access init --from FILE/),
+    });
     await plant(c);
     skipComparison(a, c);
     await expect(create(a, a, b, c)).rejects.toThrow(DIFFERENT);

@@ -8,6 +8,7 @@ import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { newSharesHint } from '../../../mpc/keys/delegates.ts';
 import { availabilityText, formatsOf, rulesSummary } from '../../../mpc/keys/key-labels.ts';
+import { needsConversion } from '../../../mpc/policy/removed-rules.ts';
 import { PROTECTION_TEXTS, shareText } from '../../../mpc/redundancy/health-labels.ts';
 import { caLines } from '../../../mpc/review/change.ts';
 import { guardText } from '../../../mpc/review/guard.ts';
@@ -77,10 +78,10 @@ export function statusText(key: KeyView, members: Names): string {
   return members.size > 0 && left < threshold ? 'too few holders' : status;
 }
 
-const rulesOf = ({ suite, policy, guard, allow, ca }: KeyView): string =>
+const rulesOf = ({ suite, policy, limits, guard, allow, ca }: KeyView): string =>
   rulesSummary({
     decrypts: isDecryptionSuite(suite),
-    policy,
+    isUnconverted: needsConversion({ policy, limits, guard }),
     guard,
     formats: formatsOf(allow),
     ca: ca?.kind,
