@@ -23,7 +23,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/^keys\/:name\/(?:seals|recover)/, "a recovery replaces the key's shares and holders"],
   [/^keys\/:name\/(?:reshare|rules|resolve|trust)/, 'the operation changes who controls the key'],
   [/^keys\/:name\/retire/, 'a retired key can never be used again'],
-  [/^sessions\//, "only a holder's owner can consent to a change of a key"],
+  [
+    /^sessions\//,
+    "only a holder's owner can consent to a key change; approvers of a request need a login",
+  ],
   [/^keys\/forget/, 'a forgotten key is deleted from this host and blocked'],
   [/^records\//, 'erased content cannot be recovered'],
   [/^recovery\b/, 'recovery keys decide who can rebuild the shares of a lost host'],

@@ -113,10 +113,10 @@ describe('large content', () => {
 });
 
 describe('replication', () => {
-  // For large content, a holder's database syncs for the pin, the format and every 4 MiB.
+  // For large content, a holder's database syncs for the pin and every 4 MiB.
   it.each([
     { size: 65_536, requests: 2, syncs: 2 },
-    { size: 8 * MIB, requests: 3, syncs: 4 },
+    { size: 8 * MIB, requests: 3, syncs: 3 },
   ])('of $size bytes takes $requests requests', async (row) => {
     const nodes = await blockCluster(2);
     const [writer, holder] = nodes as [BlockNode, BlockNode];
