@@ -6,7 +6,7 @@
 import type { KeyId } from '../base/brands.ts';
 import type { AccessList, User } from './types.ts';
 
-export type KeyScope = 'sign' | 'decrypt' | 'approve' | 'revoke';
+type KeyScope = 'sign' | 'decrypt' | 'approve' | 'revoke';
 
 export type PathScope = 'read' | 'write' | 'unseal';
 

@@ -55,7 +55,7 @@ function noBackup(facts: RiskFacts): readonly Warning[] {
 const cacheOf = memoizeWeak((_keys: RiskFacts['keys']) => memoizeLast<readonly Warning[]>());
 
 const SET = 'bzzz recovery set hosts.txt';
-export const ADD_TO_LIST = quoting(
+const ADD_TO_LIST = quoting(
   'copy your own list to this host, and run',
   ADD_LINES_COMMAND,
   `. Only a host that has no recovery key yet needs a new line from \`bzzz recovery keygen\` ${OFF_CLUSTER}`,

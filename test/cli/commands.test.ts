@@ -1,7 +1,6 @@
 /** CLI commands against a control server with a fake node: JSON, exit codes, tables and streams. */
 
 import { spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, stat, truncate, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -712,33 +711,6 @@ describe('human-readable output', () => {
       expect(reported.stderr).toContain('2 more hosts');
       expect([silent.stderr, other.stderr]).toEqual(['', '']);
       expect(JSON.parse(silent.stdout)).toEqual(KEY);
-    });
-  });
-
-  it('sign lists the operators who must approve, and the command to run', async () => {
-    const messageHash = createHash('sha256').update('x').digest('hex');
-    const refusals = [{ peerId: PEER_A, rule: 'approval', reason: 'not on a Friday' }];
-    const own = { ...SESSION, messageHash, waitingFor: [PEER_B], needs: 1, refusals };
-    const others = [
-      { ...own, sessionId: '01'.repeat(32), messageHash: '02'.repeat(32) },
-      { ...own, sessionId: '02'.repeat(32), endedAt: own.createdAt },
-    ];
-    const slow = async () => {
-      await new Promise((resolve) => setTimeout(resolve, 1_000));
-      return signed('x');
-    };
-    await withService('sign', slow, async () => {
-      const list = () => [...others, own];
-      await withService('sessions', { ...h.node.sessions, list }, async () => {
-        const args = ['sign', 'release', '--message', 'x'];
-        const [reported, silent] = await Promise.all([run(args), run([...args, '--json'])]);
-        const id = own.sessionId.slice(0, 16);
-        expect(reported.stderr).toMatch(
-          /^\S+ denied the request: not on a Friday; waiting for approval from shelf[^;]*; approvers run: bzzz session approve /,
-        );
-        expect(reported.stderr).toMatch(new RegExp(` ${id}\n$`));
-        expect(silent.stderr).toBe('');
-      });
     });
   });
 

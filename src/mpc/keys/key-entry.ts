@@ -27,7 +27,7 @@ import { hasFlag } from '../proposal.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** Who retired a key, and when. */
-export interface Retirement {
+interface Retirement {
   readonly by: PeerId;
   readonly timeMs: number;
   /** The retirement statement (legacy/retirement.ts), if this host has one. */

@@ -27,7 +27,7 @@ import { migrateTokens } from './tokens.ts';
 import { migrateVersions } from './versions.ts';
 
 /** @param root the whole store, with the changes of earlier steps. Nothing is committed yet. */
-export type Step = (root: KeyValue) => Promise<void>;
+type Step = (root: KeyValue) => Promise<void>;
 
 export interface Migration {
   /** The format after these steps. */
