@@ -139,7 +139,7 @@ describe('hints', () => {
     // These two hints are about the packaged service.
     expect(remaining.sort()).toEqual([
       'src/cli/commands/local-node.ts',
-      'src/cli/terminal/client.ts',
+      'src/cli/terminal/local-daemon.ts',
     ]);
   });
 

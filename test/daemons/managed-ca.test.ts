@@ -24,7 +24,7 @@ let cluster: Cluster;
 let dir: string;
 
 /** `@name` is a file in the test's folder. */
-const words = (line: string): string[] => line.replaceAll('@', `${dir}/`).split(' ');
+const words = (line: string): string[] => line.replaceAll(/(?<!\w)@/g, `${dir}/`).split(' ');
 const read = (name: string): string => readFileSync(join(dir, name), 'utf8');
 const run = (line: string, host = 0) =>
   inProcess(words(line), { home: dir, env: cluster.nodes[host]?.env ?? {} });
