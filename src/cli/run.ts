@@ -12,8 +12,7 @@ import { createAct } from './terminal/command.ts';
 import type { Context, Io } from './terminal/context.ts';
 import { addExamples, Command, pathOf } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
-import { GROUPS, HELP_CONFIGURATION, helpFooter, isOverview, topicHelp } from './terminal/help.ts';
-import { groupCommands, HELP_COMMAND } from './terminal/help-groups.ts';
+import { HELP_COMMAND } from './terminal/help-groups.ts';
 import { enforceOptionRules } from './terminal/option-rules.ts';
 import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.ts';
 
@@ -64,16 +63,25 @@ export async function buildProgram(
       writeOut: (text) => void io.out.write(text),
       writeErr: (text) => void io.err.write(text),
       outputError: () => undefined,
-    })
-    .configureHelp(HELP_CONFIGURATION)
-    .addHelpText('afterAll', helpFooter);
+    });
   addExamples(program);
-  if (isOverview(argv)) return program;
+  if (argv.length === 1 && argv.every(isHelpWord)) return withHelp(program);
   const named = moduleFor(program, argv);
   const modules = named === undefined ? COMMAND_MODULES : [named];
   for (const add of await Promise.all(modules.map(([, load]) => load()))) add(program, act);
-  if (named === undefined) groupCommands(program, GROUPS);
   for (const command of program.commands) addExamples(command);
+  // A command with subcommands prints its help if none is given.
+  const mayPrintHelp =
+    named === undefined ||
+    argv.some(isHelpWord) ||
+    program.commands.some(({ commands }) => commands.length > 0);
+  return mayPrintHelp ? withHelp(program, named === undefined) : program;
+}
+
+const isHelpWord = (word: string): boolean => /^(?:help|--help|-[a-z]*h)$/.test(word);
+
+async function withHelp(program: Command, hasAllCommands = false): Promise<Command> {
+  (await import('./terminal/help.ts')).addHelp(program, hasAllCommands);
   return program;
 }
 
@@ -146,7 +154,9 @@ export async function run(
   enforceOptionRules(program);
   const argv = normalizeArgs(words, program);
   try {
-    const topic = await topicHelp(program, words);
+    const topic = words.includes('help')
+      ? await (await import('./terminal/help.ts')).topicHelp(program, words)
+      : undefined;
     if (topic === undefined) await program.parseAsync(argv, { from: 'user' });
     else io.out.write(topic);
     return { code, exitNow };

@@ -205,6 +205,15 @@ describe('the bundle', () => {
     expect(builtIn.filter((name) => ['crypto', 'child_process'].includes(name))).toEqual([]);
   });
 
+  it.each(['status', 'sign key --message x'])('loads no help topic for `%s`', async (line) => {
+    const hasTopics = async (args: readonly string[]) =>
+      (await loadedBy(bzzz, args)).urls.some((url) =>
+        readFileSync(new URL(url), 'utf8').includes('Every command, with a description'),
+      );
+    const args = [...line.split(' '), '--data-dir', join(home, 'none')];
+    expect([await hasTopics(args), await hasTopics([...args, '--help'])]).toEqual([false, true]);
+  });
+
   it("loads the daemon's code from a few files, and without libsecp256k1", async () => {
     const { urls } = await loadedBy(bzzz, ['daemon', '--data-dir', join(home, 'none')]);
     expect(urls.join()).toContain('libsodium');

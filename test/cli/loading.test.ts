@@ -40,7 +40,7 @@ describe('the index of commands', () => {
 
   it('gives a command the same help whether or not the others are defined', async () => {
     for (const command of all.commands) {
-      const alone = await buildProgram(act, io, [command.name()]);
+      const alone = await buildProgram(act, io, [command.name(), '--help']);
       const same = alone.commands.find((one) => one.name() === command.name());
       expect(same?.helpInformation()).toBe(command.helpInformation());
     }

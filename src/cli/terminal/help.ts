@@ -5,7 +5,7 @@
  */
 import { type Command, Help, type HelpConfiguration } from 'commander';
 import { namesOf } from './examples.ts';
-import type { HelpGroups } from './help-groups.ts';
+import { groupCommands, type HelpGroups } from './help-groups.ts';
 import type { HELP_TABLES } from './help-tables.ts';
 
 const WIDTH = 100;
@@ -23,7 +23,7 @@ const COMMON: HelpGroups = {
 };
 
 /** The sections of `bzzz help all`, which have every command once. */
-export const GROUPS = {
+const GROUPS = {
   'Get started': ['dev', 'demo', 'init', 'invite', 'join', 'daemon'],
   'Peer-to-peer network': ['peers', 'leader', 'channel', 'dht', 'job', 'backend', 'isolate'],
   'Files and UCXL records': [
@@ -165,12 +165,7 @@ function overview(program: Command, help: Help): string {
   return `${sections.join('\n\n')}\n`;
 }
 
-/** Whether the command line asks only for the top-level help. */
-export const isOverview = (argv: readonly string[]): boolean =>
-  argv.length === 1 && ['help', '--help', '-h'].includes(argv[0] ?? '');
-
-/** Subcommands inherit this configuration from the root command. */
-export const HELP_CONFIGURATION: HelpConfiguration = {
+const HELP_CONFIGURATION: HelpConfiguration = {
   helpWidth: WIDTH,
   subcommandTerm: (command) => namesOf(command).join(', '),
   // A subcommand also takes its parent's options, as in `audit verify --since`. Commander calls
@@ -189,8 +184,17 @@ export const HELP_CONFIGURATION: HelpConfiguration = {
 };
 
 /** The last line of the help of every command except the root. */
-export const helpFooter = ({ command }: { readonly command: Command }): string =>
+const helpFooter = ({ command }: { readonly command: Command }): string =>
   command.parent === null ? '' : '\nRun `bzzz --help` for the global options, such as --json.';
+
+/** Lays out the help of the program and of its commands. Call it after they have been added. */
+export function addHelp(program: Command, hasAllCommands: boolean): void {
+  const configure = (command: Command): void => {
+    for (const child of command.configureHelp(HELP_CONFIGURATION).commands) configure(child);
+  };
+  configure(program.addHelpText('afterAll', helpFooter));
+  if (hasAllCommands) groupCommands(program, GROUPS);
+}
 
 function describeCommand(program: Command, path: string): readonly [string, string] {
   const command = path
