@@ -202,7 +202,7 @@ it('keeps every confirmed revocation in every later list, while daemons are kill
 }, 600_000);
 
 it('OpenSSL refuses only the revoked certificate, after a cron job has updated the list', async () => {
-  const cron = ['--ca', 'tls', '--ca-cert', at('tls.crt'), '--crl', at('tls.crl'), '--days', '7'];
+  const cron = ['--ca', 'tls', '--crl', at('tls.crl')];
   await cluster.node(1).json(['cert', 'revoke', ...cron]);
   const verify = (name: string) =>
     run('openssl', [
