@@ -29,7 +29,7 @@ export async function loadToken(): Promise<string | undefined> {
   // A daemon has no `/session`, and responds with another status.
   if (stored !== undefined || answer.status !== 403) return stored;
   throw new Error(
-    'This link has already been used or has expired. Run bzzz ui again for a new link.',
+    'This URL has already been used or has expired. Run bzzz ui again for a new one.',
   );
 }
 

@@ -252,7 +252,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     expect(await link('Older events').count()).toBe(0);
   });
 
-  it('says which scope a token lacks, and that a link was already used', async () => {
+  it('says which scope a token lacks, and that a URL was already used', async () => {
     const reader = await logIn(['read'], href('audit'));
     await reader.getByText('Your API token lacks the operate scope').waitFor();
     await inspect('no-scope', reader);
@@ -264,7 +264,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await signer.getByText('lacks the read scope').waitFor();
     await inspect('login', signer);
     await signer.goto(ui.url);
-    await signer.getByText('This link has already been used').waitFor();
+    await signer.getByText('This URL has already been used').waitFor();
   });
 
   it('shows what depends on a key whose retirement awaits approval', async () => {

@@ -143,8 +143,8 @@ describe('key passphrase', () => {
       if (from !== undefined) await succeed(encryptWith(from));
       await cp(paths.dir, file('saved'), { recursive: true });
       const NODE_OPTIONS = `--import=${join(projectRoot, 'test/support/kill-at-rename.mjs')}`;
-      // Each host key is renamed twice.
-      const renames = 4;
+      // Each host key is renamed twice. Decrypting first writes share.key.
+      const renames = to === undefined ? 5 : 4;
       let step = 1;
       for (; ; step++) {
         await rm(paths.dir, { recursive: true });

@@ -210,7 +210,7 @@ describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
   });
 
   it('is replaced without losing access', async () => {
-    const trusted = join(sshd.dir, 'lab_ca.pub');
+    const trusted = join(sshd.dir, 'authorities');
     const create = steps('policy:allow', { ca: 'ca-2', deploy: sshd.user });
     await type(n1, `${create}bzzz key export ca-2 --format ssh | tee lab_ca.pub >> ${trusted}`);
     await certify('renewed');
