@@ -259,6 +259,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await reader.goto(listener + href('keys', 'release'));
     await card('Recent use', reader)
       .getByText(/^Signed /)
+      .first()
       .waitFor();
     const signer = await logIn(['sign'], '');
     await signer.getByText('lacks the read scope').waitFor();

@@ -315,10 +315,14 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client'
 
   it('gets a release approved by two people, from the webhook to the audit log', async () => {
     await sh(users.admin.shell('bzzz key create release --threshold 2 --parties 3 --approvals 2'));
-    const ci = await users.add('ci', '--may', 'sign:release');
-    const approvers = [];
-    for (const name of ['alice', 'bob'])
-      approvers.push(await users.add(name, '--may', 'approve:release'));
+    // Only the laptop's shell is on the hosts' network.
+    const add = async (name: string, permission: string) => {
+      const user = users.get(name);
+      await sh(users.admin.shell(`bzzz user add ${name} --may ${permission} --out '${user.file}'`));
+      return user;
+    };
+    const ci = await add('ci', 'sign:release');
+    const approvers = [await add('alice', 'approve:release'), await add('bob', 'approve:release')];
     const request = 'bzzz sign release --file SHA256SUMS --timeout 1h --out SHA256SUMS.sig';
     await sh(`sha256sum README.md > SHA256SUMS
       ${ci.shell(request)} >release.log 2>&1 & RELEASE=$!`);
