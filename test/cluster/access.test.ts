@@ -156,13 +156,16 @@ console.log(JSON.stringify([
   it('generates a working client', async () => {
     const attic = cluster.node(0);
     const generator = join(projectRoot, 'node_modules/.bin/swagger-typescript-api');
-    const node = `'${process.execPath}' --no-warnings --experimental-transform-types`;
+    const node = `'${process.execPath}'`;
     const filled = { 'npx swagger-typescript-api': `${node} '${generator}'` };
     const document = await (await fetch(`${daemon}/openapi.json`, { headers })).text();
     writeFileSync(join(attic.home, 'openapi.json'), document);
     await type(attic, steps('access:generate', filled));
     writeFileSync(join(attic.home, 'program.mjs'), PROGRAM);
-    const printed = await type(attic, `${node} program.mjs ${daemon}`);
+    // The generated code has an enum, which Node cannot run without compiling it.
+    const bundler = join(projectRoot, 'node_modules/.bin/rolldown');
+    await type(attic, `${node} '${bundler}' program.mjs --platform node --file built.mjs`);
+    const printed = await type(attic, `${node} built.mjs ${daemon}`);
     expect(JSON.parse(printed)).toEqual([true, true, 9, 'NOT_FOUND']);
   });
 

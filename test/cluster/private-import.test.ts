@@ -118,7 +118,7 @@ describe.skipIf(lacksSsh() || lacks('age') || lacks('openssl'))('an imported pri
     const secrets: Uint8Array[] = [];
     for (const [name, suite] of [
       ['.ssh/id_ed25519', 'ed25519'],
-      ['ca.key', 'ecdsa-p256'],
+      ['old.key', 'ecdsa-p256'],
       ['age.key', 'x25519'],
     ] as const) {
       const passphrases = async () => [utf8Bytes(PASSPHRASE)];

@@ -5,6 +5,7 @@ import type { AuditRow } from '../../src/audit/row.ts';
 import { awaitPendingChange } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
+import { Users } from '../support/users.ts';
 
 let cluster: Cluster;
 let [attic, cellar, office] = [] as unknown as readonly [TestNode, TestNode, TestNode];
@@ -52,6 +53,8 @@ it('the requester of a key change learns which Unix user denied it', async () =>
 });
 
 it('the audit log names tokens that were created or revoked', async () => {
+  // A host issues tokens only while it listens for API clients, which it does once it has users.
+  await Users.init(cluster);
   await attic.post('/v1/tokens', { name: 'brief', may: ['read'] });
   await attic.control(30_000).call('DELETE', '/v1/tokens/brief');
   const { stdout } = await attic.cli(['audit', '--action', 'token.']);

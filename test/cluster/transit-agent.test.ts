@@ -168,8 +168,8 @@ it('reports an unapproved request', async () => {
   onTestFinished(async () => void (await hurried.stop()));
   const { ciphertext } = await transit('encrypt/gate', { plaintext });
   expect(await askAgent(hurried, '/v1/transit/decrypt/gate', { ciphertext })).toMatchObject({
-    status: 504,
-    text: expect.stringContaining('approv'),
+    status: 403,
+    text: expect.stringContaining('timed out while it needed 1 more approval'),
   });
 });
 
