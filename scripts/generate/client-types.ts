@@ -189,7 +189,7 @@ export const BINDINGS: Readonly<Record<string, Binding>> = {\n${rows.join('\n')}
 const AREAS: readonly (readonly [file: string, paths: RegExp])[] = [
   ['keys', / \/v1\/(?:keys|sign|results)/],
   ['sessions', / \/v1\/sessions/],
-  ['records', / \/v1\/records/],
+  ['records', / \/v1\/(?:records|locks)/],
   ['cluster', / \/v1\/(?:roster|replacements|leader|invitations|jobs|peers|leave|setup)/],
   ['node', /^/],
 ];

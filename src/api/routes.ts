@@ -18,6 +18,7 @@ import { issuanceRoutes } from './operations/issuance.ts';
 import { keyChangeRoutes } from './operations/key-changes.ts';
 import { keyRoutes } from './operations/keys.ts';
 import { leaderRoutes } from './operations/leader.ts';
+import { lockRoutes } from './operations/locks.ts';
 import { loginRoutes } from './operations/login.ts';
 import { nodeRoutes } from './operations/node.ts';
 import { notificationRoutes } from './operations/notifications.ts';
@@ -54,6 +55,7 @@ const TABLE = {
   ...approvalRoutes,
   ...recordRoutes,
   ...recordLinkRoutes,
+  ...lockRoutes,
   ...dhtRoutes,
   ...channelRoutes,
   ...backendRoutes,

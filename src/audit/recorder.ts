@@ -106,6 +106,8 @@ export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'record.delete',
   'record.announce',
   'record.unseal',
+  'lock.acquire',
+  'lock.release',
   'job.submit',
   'channel.publish',
 ]);

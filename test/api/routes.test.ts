@@ -31,6 +31,7 @@ beforeEach(() => {
 
 const KEYS = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
 const ADDRESS = encodeURIComponent('ucxl://a:b@c:d/x');
+const LOCK = { address: 'ucxl://a:b@c:d/x', owner: 'ab'.repeat(16) };
 
 /** One valid request for each JSON route. */
 const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
@@ -211,6 +212,9 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/records/contents': ['/v1/records/contents'],
   'POST /v1/records/purge': ['/v1/records/purge', { address: ADDRESS }],
   'POST /v1/records/rm': ['/v1/records/rm', { content: 'bafkreia' }],
+  'POST /v1/locks/acquire': ['/v1/locks/acquire', { ...LOCK, ttlMs: 5_000 }],
+  'POST /v1/locks/renew': ['/v1/locks/renew', { ...LOCK, token: 1 }],
+  'POST /v1/locks/release': ['/v1/locks/release', { ...LOCK, token: 1 }],
   'GET /v1/backends': ['/v1/backends'],
   'POST /v1/backends/rollback': ['/v1/backends/rollback', {}],
   'POST /v1/backends/:component': ['/v1/backends/dht', { backend: 'local' }],

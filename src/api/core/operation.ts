@@ -133,6 +133,8 @@ interface Properties<Query, Body, Response, Needs> {
   readonly auditRead?: (typeof READ_ACTIONS)[number];
   /** Whether the operation is queued while the daemon is overloaded (load shedding). */
   readonly isExpensive?: boolean;
+  /** Whether the operation waits for a lock. It must not use up the slots that the lock's owner needs. */
+  readonly isWaiting?: boolean;
   /**
    * Whether the operation adds to replicated state, so that a host refuses it while it leaves the
    * cluster. The scopes `write`, `sign` and `revoke` imply it.

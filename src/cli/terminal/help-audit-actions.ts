@@ -82,7 +82,7 @@ export const AUDIT_ACTIONS: HelpTable = {
   ],
   notes: [
     'The other actions record the corresponding commands and their results: key.*, session.*, roster.*,',
-    'invitation.*, leader.*, backend.*, config.*, job.*, record.*, recovery.*, setup.*,',
+    'invitation.*, leader.*, backend.*, config.*, job.*, record.*, lock.*, recovery.*, setup.*,',
     'snapshot.*, token.*, channel.*, notify.test, node.resume, node.shutdown.',
     'See docs/reference/audit-events.md.',
   ],

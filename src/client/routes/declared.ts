@@ -129,6 +129,9 @@ export const DECLARED = {
   'POST /v1/records/announce': ['if-unsent', 'one-host'],
   'GET /v1/records/announcers': ['always', 'one-host'],
   'GET /v1/records/query': ['always', 'one-host'],
+  'POST /v1/locks/acquire': ['always', 'one-host'],
+  'POST /v1/locks/renew': ['always', 'one-host'],
+  'POST /v1/locks/release': ['always', 'one-host'],
   'GET /v1/dht/peers': ['always', 'one-host'],
   'GET /v1/dht/find': ['always', 'one-host'],
   'POST /v1/channels/publish': ['if-unsent', 'one-host'],
@@ -167,4 +170,7 @@ export const ALWAYS_RETRIED: readonly string[] = [
   'POST /v1/ca/{key}/lists',
   'POST /v1/keys/{name}/encrypt',
   'POST /v1/records/unseal',
+  'POST /v1/locks/acquire',
+  'POST /v1/locks/renew',
+  'POST /v1/locks/release',
 ];

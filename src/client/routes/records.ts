@@ -236,4 +236,16 @@ export interface RecordsRoutes {
       next: string | null;
     };
   };
+  'POST /v1/locks/acquire': {
+    body: { address: string; owner: string; ttlMs: number; waitMs?: number };
+    result: { address: string; token: number; ttlMs: number; waitedMs: number };
+  };
+  'POST /v1/locks/renew': {
+    body: { address: string; owner: string; token: number };
+    result: { address: string; token: number; ttlMs: number; waitedMs: number };
+  };
+  'POST /v1/locks/release': {
+    body: { address: string; owner: string; token: number };
+    result: { address: string; released: boolean };
+  };
 }
