@@ -86,6 +86,10 @@ export const isTransient = (error: BzzzError): boolean =>
   !isDenied(error) &&
   (isHostError(error) || PARTITIONED.has(error.code) || isRequesterRejected(error));
 
+/** Whether a call that every host has failed is worth repeating after a pause. */
+export const isOutage = (error: BzzzError): boolean =>
+  error.code !== 'NO_TOKEN' && (isTransient(error) || isCutOff(error) || isOutcomeUnknown(error));
+
 /** Whether to try the next host. */
 export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
   isTransient(error) && (kind !== 'other' || error.details.sent === false);

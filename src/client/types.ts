@@ -6,6 +6,7 @@
  * content.
  * @module
  */
+/// <reference lib="esnext.disposable" preserve="true" />
 import type { Backend } from '../base/backend-names.ts';
 import type { ChannelEvent } from '../base/channel-message.ts';
 import type { BzzzError } from '../base/errors.ts';
@@ -245,6 +246,16 @@ export type WatchEvent =
       readonly id: string;
       readonly error: BzzzError;
     };
+
+/** A lock that renews itself. `await using` releases it at the end of the scope. */
+export interface Lock extends AsyncDisposable {
+  /** The fencing token. Every later owner gets a higher one. */
+  readonly token: number;
+  /** Aborts before another owner can get the lock. Unless it was released, the reason is GONE. */
+  readonly signal: AbortSignal;
+  /** Aborts `signal`, and frees the lock. It never fails: if no host responds, the lock expires. */
+  release(): Promise<void>;
+}
 
 export interface EventOptions extends WatchOptions {
   /** @default true */
