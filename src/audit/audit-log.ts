@@ -21,7 +21,7 @@ import type { Env, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { Timer } from '../base/task.ts';
 import { openCheckpoint, signCheckpoint } from './checkpoint.ts';
-import { KeptRows } from './kept-rows.ts';
+import { isBulk, KeptRows } from './kept-rows.ts';
 import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, KEY_BYTES, rowKey } from './layout.ts';
 import { type AuditEvent, encodeRow, type Head, hash, hashOf } from './row.ts';
 import { type AuditRetention, MAX_RETENTION_MS } from './schemas.ts';
@@ -77,6 +77,8 @@ const BATCH_DELAY_MS = 20;
 const RETRY_MS = 5_000;
 /** Maximum queued rows. Further events are only counted. */
 const MAX_QUEUED = 4_096;
+/** Bulk rows leave room for the others while the disk is slow or failing. */
+const MAX_QUEUED_BULK = MAX_QUEUED / 2;
 /** Rows per database batch. */
 const BATCH_SIZE = 512;
 /** How many checkpoints of deleted rows are kept. */
@@ -230,7 +232,7 @@ export class AuditLog {
    * Appends an event. It is written shortly afterwards, and from then on survives a killed process.
    */
   append(event: AuditEvent, wallMs: number = this.#deps.clock.wallMs()): void {
-    if (this.#isClosed || this.#queued.length >= MAX_QUEUED) {
+    if (this.#isClosed || this.#queued.length >= (isBulk(event) ? MAX_QUEUED_BULK : MAX_QUEUED)) {
       this.#lost++;
       this.#unreported++;
       return;

@@ -14,10 +14,19 @@ import type { Clock, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
 import type { Fault } from './chain.ts';
 import { CHECKPOINT_BYTES, hashKept, openCheckpoint, signCheckpoint } from './checkpoint.ts';
 import { entriesFrom, KEY_BYTES, keptKey, type StoredRow, segmentKey } from './layout.ts';
-import { decodeRow, type Head, hashOf } from './row.ts';
+import { type AuditEvent, decodeRow, type Head, hashOf } from './row.ts';
 
-/** Files, channels and jobs, and the rows that a full log adds itself. */
-export const BULK_PREFIXES = ['record.', 'channel.', 'job.submit', 'audit.dropped'] as const;
+/** Files, locks, channels and jobs, and the rows that a full log adds itself. */
+export const BULK_PREFIXES = [
+  'record.',
+  'lock.',
+  'channel.',
+  'job.submit',
+  'audit.dropped',
+] as const;
+
+export const isBulk = ({ action }: Pick<AuditEvent, 'action'>): boolean =>
+  BULK_PREFIXES.some((prefix) => action.startsWith(prefix));
 
 /** A segment is written in one batch. */
 const SEGMENT_BYTES = 1_048_576;
@@ -97,7 +106,7 @@ export class KeptRows {
       open.isBroken ||= row?.prev !== prev;
       prev = hashOf(bytes);
       if (seq <= copied) continue;
-      if (!BULK_PREFIXES.some((prefix) => row?.action.startsWith(prefix))) {
+      if (row === undefined || !isBulk(row)) {
         open.rows.push([seq, bytes]);
         open.size += bytes.length + KEY_BYTES;
       }

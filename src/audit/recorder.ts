@@ -5,7 +5,7 @@
  *
  * These events are always written:
  *
- * - the actions of the daemon's owner, except reads
+ * - the actions of the daemon's owner, except reads and repeated `BULK_ACTIONS`
  * - successful API calls, except reads and `BULK_ACTIONS`; the API's rate limits bound their number
  * - the first row about each message for which this host has created a signature share
  * - new signatures, decryptions, changes that a quorum agreed to, and `LOCAL` events
@@ -13,7 +13,7 @@
  * All other events count against their sender's *allowance*, a number of rows per ten minutes, so
  * that a cheap flood cannot push history out of the log. At the end of the ten minutes, the last
  * suppressed event of each kind is written, with the number of other suppressed events in
- * `details.omitted`.
+ * `details.omitted`. Repeated reads and writes of one file are summarized in the same way (repeats.ts).
  *
  * A daemon accepts API calls before it has joined a cluster and opened its store. Those events are
  * buffered here until the log exists.
@@ -37,6 +37,7 @@ import type { AuditLog } from './audit-log.ts';
 import { contributionEvents, identifiersOf, type SignedContent } from './contributions.ts';
 import { detailsOf, type SessionMetadata, toAuditEvent } from './event-mapping.ts';
 import { type KeyDirectory, withKeyIdentity } from './key-references.ts';
+import { Repeats } from './repeats.ts';
 import { type AuditEvent, CONTRIBUTED } from './row.ts';
 import { REPORT_INTERVAL_MS, type ViolationKind, Violations } from './violations.ts';
 
@@ -59,6 +60,8 @@ export const AUDIT_ROWS = {
    * time.
    */
   bulk: 200_000,
+  /** The other `BULK_ACTIONS`. Contention for a file must not suppress a key's refused requests. */
+  failedBulk: 100,
   /** Cached signatures, which repeat an earlier result. */
   cached: 1_000,
   /** Approvals and denials, which are reported in addition to the API call's own row. */
@@ -127,6 +130,8 @@ export const READ_ACTIONS = [
   'session.message',
 ] as const;
 
+const isRead = (action: string): boolean => READ_ACTIONS.some((read) => read === action);
+
 /** Events that no peer can trigger at will: changes in a share's state, and local operations. */
 const LOCAL: ReadonlySet<string> = new Set([
   'key.stale',
@@ -146,14 +151,12 @@ type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
 /** Returns the allowance that an event counts against, or undefined if it is always written. */
 function limitOf(event: AuditEvent, sender: string): Limit | undefined {
   const { action, outcome, details } = event;
-  if (READ_ACTIONS.some((read) => read === action)) {
-    return outcome === 'ok' ? 'reads' : 'failedReads';
-  }
+  if (isRead(action)) return outcome === 'ok' ? 'reads' : 'failedReads';
   if (sender === OWNER || LOCAL.has(action)) return undefined;
   if (action === CONTRIBUTED) return (details?.part ?? 1) === 1 ? undefined : 'parts';
+  if (BULK_ACTIONS.has(action)) return outcome === 'ok' ? 'bulk' : 'failedBulk';
   if (outcome !== 'ok') return 'other';
   if (details?.cached === true) return 'cached';
-  if (BULK_ACTIONS.has(action)) return 'bulk';
   if (isAgreed(event) || isClient(sender)) return undefined;
   return APPROVAL_ACTIONS.includes(action) ? 'answers' : 'other';
 }
@@ -189,6 +192,7 @@ const ROSTER_ACTIONS = {
 export class Recorder {
   readonly violations = new Violations();
   readonly #allowances: Readonly<Record<Limit, Allowance>>;
+  readonly #repeats: Repeats;
   readonly #identifiers = new BoundedMap<
     string,
     { readonly ids: AuditEvent['details']; readonly what: string }
@@ -210,6 +214,7 @@ export class Recorder {
     const allowance = (entries: number) => new Allowance({ ...limits, entries }, clock);
     this.#allowances = {
       bulk: allowance(AUDIT_ROWS.bulk),
+      failedBulk: allowance(AUDIT_ROWS.failedBulk),
       cached: allowance(AUDIT_ROWS.cached),
       answers: allowance(AUDIT_ROWS.answers),
       parts: allowance(AUDIT_ROWS.parts),
@@ -217,6 +222,7 @@ export class Recorder {
       failedReads: allowance(AUDIT_ROWS.failedReads),
       other: allowance(AUDIT_ROWS.other),
     };
+    this.#repeats = new Repeats(clock);
     events.beforeEach((kind, data) => this.#event(kind, data));
   }
 
@@ -225,6 +231,7 @@ export class Recorder {
    */
   attach(target: RecorderTarget | undefined): void {
     for (const allowance of Object.values(this.#allowances)) allowance.flush();
+    this.#repeats.flush();
     this.#target = target;
     if (target === undefined) return;
     for (const { event, wallMs } of this.#buffered) target.log.append(event, wallMs);
@@ -235,7 +242,7 @@ export class Recorder {
     this.#write({ actor: 'self', action: 'audit.lost', outcome: 'failed', details });
   }
 
-  /** Writes an event, unless its sender has used up its allowance. Never throws. */
+  /** Writes an event, unless its sender has used up its allowance or repeats itself. Never throws. */
   record(given: AuditEvent): void {
     const event = this.#withIdentifiers(given);
     const { actor, action, outcome } = event;
@@ -246,8 +253,9 @@ export class Recorder {
         count === 1 ? event : { ...event, details: { ...event.details, omitted: count - 1 } },
       );
     const kind = `${action} ${outcome}`;
-    if (limit === undefined || this.#allowances[limit].take(sender, kind, report))
-      this.#write(event);
+    if (limit !== undefined && !this.#allowances[limit].take(sender, kind, report)) return;
+    const mayRepeat = BULK_ACTIONS.has(action) || isRead(action);
+    if (!mayRepeat || this.#repeats.take(event, report)) this.#write(event);
   }
 
   /** Adds the identifiers and the summary, to show what a client obtained or was refused. */

@@ -233,7 +233,9 @@ describe('the audit log', () => {
 
     it("keeps a key's rows, until newer ones of their kind displace them", async () => {
       const host = new AuditHost(ann);
-      await flood(host, await host.open(options), 'record.put', 100);
+      const first = await host.open(options);
+      await flood(host, first, 'record.put', 50);
+      await flood(host, first, 'lock.renew', 50);
       const log = await host.open(options);
       const reader = host.reader(log);
       expect(log.state.floor).toBeGreaterThan(1_300);
@@ -244,12 +246,25 @@ describe('the audit log', () => {
       expect((await reader.page({ ...SIGNED, before, limit: 5 })).rows).toEqual(
         all.rows.slice(95, 100),
       );
-      expect(await reader.page({ action: 'record', after: 0 })).toHaveProperty('deletedBefore');
+      for (const action of ['record', 'lock'])
+        expect(await reader.page({ action, after: 0 })).toHaveProperty('deletedBefore');
       await flood(host, log, 'key.sign', 70);
       const later = await reader.page(SIGNED);
       expect(later.rows[0]!.seq).toBeGreaterThan(all.rows[0]!.seq);
       expect(later).toHaveProperty('deletedBefore');
       expect(await reader.verify()).toMatchObject({ valid: true });
+    });
+
+    it("leaves room in the queue for a key's rows while the disk is full", async () => {
+      const host = new AuditHost(ann);
+      const log = await host.open();
+      host.isFull = true;
+      for (let i = 0; i < 5_000; i++) log.append(event('record.put'));
+      log.append(event('key.signed'));
+      await settle(host);
+      host.isFull = false;
+      host.clock.advance(5_000);
+      expect((await host.reader(log).page(SIGNED)).rows).toHaveLength(1);
     });
 
     it.each([true, false])('archives the kept rows (with the chain: %s)', async (withChain) => {

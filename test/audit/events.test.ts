@@ -10,6 +10,7 @@ import { ROUTES } from '../../src/api/routes.ts';
 import { isClassified, type SessionMetadata, toAuditEvent } from '../../src/audit/event-mapping.ts';
 import { matches } from '../../src/audit/filter.ts';
 import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../src/audit/recorder.ts';
+import { WRITTEN_REPEATS } from '../../src/audit/repeats.ts';
 import { type AuditEvent, decodeRow, encodeRow } from '../../src/audit/row.ts';
 import { REPORT_INTERVAL_MS } from '../../src/audit/violations.ts';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -334,6 +335,55 @@ describe('the recorder', () => {
     expect(audited.length).toBe(200_000);
     for (let i = 0; i < 50; i++) recorder.record({ ...event, action: 'record.remove' });
     expect(audited.length).toBe(200_050);
+  });
+
+  describe('under repeated requests for one file', () => {
+    const beat = { actor: OWNER, action: 'record.put', address: 'beat/0', outcome: 'ok' } as const;
+
+    it.each(['record.put', 'lock.renew', 'record.get'])(
+      'counts %s in one row a window',
+      (action) => {
+        const { clock, recorder, audited, attach } = world();
+        attach();
+        for (let version = 1; version <= 3_000; version++) {
+          recorder.record({ ...beat, action, details: { version } });
+          if (version % 1_000 === 0) clock.advance(REPORT_INTERVAL_MS);
+        }
+        expect(audited.slice(WRITTEN_REPEATS).map(({ event }) => event.details)).toEqual([
+          { version: 1_000, omitted: 999 - WRITTEN_REPEATS },
+          { version: 2_000, omitted: 999 },
+          { version: 3_000, omitted: 999 },
+        ]);
+        clock.advance(REPORT_INTERVAL_MS);
+        recorder.record({ ...beat, action });
+        expect(audited).toHaveLength(WRITTEN_REPEATS + 4);
+      },
+    );
+
+    it('records other callers, files, results and every purge, and reports before it closes', () => {
+      const { recorder, audited, attach } = world();
+      attach();
+      for (let i = 0; i < 100; i++) recorder.record(beat);
+      audited.length = 0;
+      recorder.record({ ...beat, actor: 'token ci' });
+      recorder.record({ ...beat, address: 'beat/1' });
+      recorder.record({ ...beat, action: 'record.delete' });
+      recorder.record({ ...beat, outcome: 'refused' });
+      for (let i = 0; i < 20; i++) recorder.record({ ...beat, action: 'record.purge' });
+      expect(audited).toHaveLength(24);
+      recorder.attach(undefined);
+      expect(audited.at(-1)?.event.details).toEqual({ omitted: 99 - WRITTEN_REPEATS });
+    });
+
+    it("does not let lost races suppress a key's refused requests", () => {
+      const { recorder, audited, attach } = world();
+      attach();
+      const actor = 'token ci';
+      for (let i = 0; i < 1_000; i++) recorder.record({ ...beat, actor, outcome: 'failed' });
+      for (let i = 0; i < 50; i++)
+        recorder.record({ actor, action: 'key.sign', outcome: 'refused' });
+      expect(audited).toHaveLength(WRITTEN_REPEATS + 50);
+    });
   });
 
   it.each([OWNER, 'token ci'])(
