@@ -198,13 +198,16 @@ export class TokenStore {
 
   /**
    * Creates a token. It replaces a suspended or expired token of the same name.
+   * @param isDefaultName appends a number to a name that is taken: `read`, `read-2`.
    * @throws BAD_USAGE if the TTL is out of range; CONFLICT if the name is taken or the store is
    * full.
    */
-  create(token: NewToken): Promise<IssuedToken> {
+  create(token: NewToken, { isDefaultName = false } = {}): Promise<IssuedToken> {
     return this.#change(async () => {
-      const { name } = token;
-      const { entry, issued } = this.#generate(token);
+      const taken = new Set(isDefaultName ? this.list().map(({ name }) => name) : []);
+      let { name } = token;
+      for (let n = 2; taken.has(name); n++) name = `${token.name}-${n}`;
+      const { entry, issued } = this.#generate({ ...token, name });
       this.#checkCapacity(name);
       await this.#pruneExpired(name);
       await this.#save(entry);

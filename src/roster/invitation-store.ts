@@ -16,7 +16,7 @@ import { decode, encode } from '../base/codec.ts';
 import { durationText } from '../base/duration-text.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Clock, KeyValue, Random, Signer } from '../base/ports.ts';
+import type { Clock, KeyValue, KeyValueOp, Random, Signer } from '../base/ports.ts';
 import { rosterField } from './fields.ts';
 import { encodeInvitation, type Invitation } from './invitation.ts';
 import type { TokenStatus } from './invitation-wire.ts';
@@ -311,22 +311,27 @@ export class InvitationStore {
   }
 
   /**
-   * Deletes invitations that expired long ago.
+   * Deletes invitations that expired long ago. If the store is full, it also deletes the oldest
+   * revoked and expired ones. An invitation without a record admits nobody.
    * @throws CONFLICT if there is still no room for `wanted` new invitations.
    */
   async #ensureCapacity(wanted: number): Promise<void> {
     const { store, clock } = this.#deps;
-    const all = await this.#all();
-    const old = all.filter(({ expiresAt }) => expiresAt + KEEP_CLOSED_MS < clock.wallMs());
-    await store.batch(
-      old.map(({ id }) => ({ type: 'del', key: id })),
-      { sync: true },
-    );
-    const kept = all.length - old.length;
-    if (kept + wanted <= LIMITS.invitations) return;
+    const all = await this.list();
+    const deleted: KeyValueOp[] = [];
+    const isFull = (): boolean => all.length - deleted.length + wanted > LIMITS.invitations;
+    for (const { id, state, expiresAt } of all) {
+      const isOld = expiresAt + KEEP_CLOSED_MS < clock.wallMs();
+      const isClosed = state === 'revoked' || state === 'expired';
+      const mayBeAdmitted = this.#running.has(id) || this.#unsettled.has(id);
+      if (isOld || (isFull() && isClosed && !mayBeAdmitted)) deleted.push({ type: 'del', key: id });
+    }
+    await store.batch(deleted, { sync: true });
+    if (!isFull()) return;
+    const kept = all.length - deleted.length;
     throw new BzzzError('CONFLICT', `too many invitations: this host already has ${kept}`, {
-      why: `a host can store at most ${LIMITS.invitations} invitations`,
-      hint: 'create fewer invitations, or wait until old invitations are deleted (30 days after they expire)',
+      why: `a host can store at most ${LIMITS.invitations} invitations, and keeps a used one until 30 days after it expires`,
+      hint: 'revoke unused invitations with `bzzz invite revoke ID`, or run `bzzz invite` on another voter',
     });
   }
 }

@@ -23,6 +23,14 @@ async function open(rows = new Map<string, Uint8Array>(), clock = testClock()) {
   return { book: tokens, clock, rows };
 }
 
+it('gives concurrent tokens with a default name different names', async () => {
+  const { book } = await open();
+  const create = () =>
+    book.create({ name: 'read', may: READ, ttlMs: DAY }, { isDefaultName: true });
+  const made = await Promise.all([create(), create(), create()]);
+  expect(made.map(({ info }) => info.name)).toEqual(['read', 'read-2', 'read-3']);
+});
+
 describe('a revocation', () => {
   it('that could not be saved disables the token, and can be repeated', async () => {
     const rows = new Map<string, Uint8Array>();

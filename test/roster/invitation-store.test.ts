@@ -100,7 +100,12 @@ describe('issuing an invitation', () => {
     expect((await refusalOf(invitations.issue(options))).code).toBe('CONFLICT');
     node.disk.delete([...node.disk.keys()].findLast((key) => key.startsWith('invitations!'))!);
     expect((await refusalOf(invitations.issue({ ...options, hosts: 2 }))).code).toBe('CONFLICT');
+    const { id } = await invitations.issue(options);
+    expect((await refusalOf(invitations.issue(options))).hint).toContain('another voter');
+    await invitations.revoke(id);
     await invitations.issue(options);
+    const states = (await invitations.list()).map(({ state }) => state);
+    expect(states).toEqual(Array(LIMITS.invitations).fill('open'));
     node.clock.advance(31 * 24 * HOUR);
     await invitations.issue(options);
     expect(await invitations.list()).toHaveLength(1);

@@ -9,7 +9,7 @@ import { accessPointOf } from '../../auth/listener/network-access.ts';
 import { parsePermissions } from '../../auth/permissions.ts';
 import { permissionText } from '../../auth/scope.ts';
 import { tokenStatus } from '../../auth/token-lifecycle.ts';
-import type { TokenInfo, TokenStore } from '../../auth/token-store.ts';
+import type { TokenInfo } from '../../auth/token-store.ts';
 import { flagParam } from '../../base/api-input.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -17,14 +17,9 @@ import { formatToken } from '../../base/token-text.ts';
 import * as s from '../../schemas/token-schemas.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
-/** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */
-function unusedName(tokens: TokenStore, permission = 'token'): string {
-  const taken = new Set(tokens.list().map(({ name }) => name));
-  const base = permission.replaceAll(/[^A-Za-z0-9._-]+/g, '-').slice(0, 32);
-  let name = base;
-  for (let n = 2; taken.has(name); n++) name = `${base}-${n}`;
-  return name;
-}
+/** Derives a name from the token's first permission: `read`, `sign-release`. */
+const defaultName = (permission = 'token'): string =>
+  permission.replaceAll(/[^A-Za-z0-9._-]+/g, '-').slice(0, 32);
 
 const tokenView = (token: TokenInfo, wallMs: number): s.TokenView => ({
   id: token.id,
@@ -59,8 +54,9 @@ const createToken = operation({
       resolveKey: (name) => party.findKey(name).keyId as KeyId,
       expand: (pattern) => records.resolver.expand(pattern),
     });
-    const name = body.name ?? unusedName(tokens, body.may[0]);
-    const created = await tokens.create({ ...body, may, name });
+    const name = body.name ?? defaultName(body.may[0]);
+    const isDefaultName = body.name === undefined;
+    const created = await tokens.create({ ...body, may, name }, { isDefaultName });
     const token = formatToken({ ...created, ...accessPoint });
     return { ...tokenView(created.info, deps.clock.wallMs()), token };
   },
