@@ -213,6 +213,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
   'files-unchecked': 'The check for `files-lost` did not finish.',
   'fixed-timing': 'A host has a fixed election timing. See docs/reference/settings.md.',
   learner: 'A new or restored host is still copying the stored files.',
+  'catching-up':
+    'The host has started or reconnected, and is copying the versions that it missed. It still signs and votes.',
   'not-ready': 'The daemon is starting or stopping.',
   'approval-pending': "A request waits for this host's operator.",
   'no-leader': 'This host knows of no leader. Signing does not need one.',

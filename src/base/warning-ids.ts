@@ -196,6 +196,7 @@ const TABLE = {
   'files-unchecked': { severity: 'note' },
   'fixed-timing': { severity: 'note' },
   learner: { severity: 'note' },
+  'catching-up': { severity: 'note' },
   'not-ready': { severity: 'note' },
   'approval-pending': { severity: 'note' },
   'no-leader': { severity: 'note', clusterWide: true, notify: 'each' },

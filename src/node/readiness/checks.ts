@@ -117,6 +117,13 @@ export function failedChecks({
   return found.flatMap(([what, reason]) => (reason === undefined ? [] : [{ with: what, reason }]));
 }
 
+/** Affects only clients: the host signs and votes as usual, and other members do not learn of it. */
+export const CATCHING_UP = warning(
+  'catching-up',
+  'this host is catching up with the files that were written while it was away',
+  'keep the other hosts running until it is ready',
+);
+
 export function checkWarning({ with: what, reason }: FailedCheck): Warning {
   switch (what) {
     case 'disk':

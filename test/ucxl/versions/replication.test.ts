@@ -1,10 +1,11 @@
 /** Tests pull replication of versions, and how a host decides that it has caught up. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
+import { Backlog } from '../../../src/ucxl/versions/sync/backlog.ts';
 import {
   decodeGetRequest,
   decodePushResponse,
@@ -360,5 +361,63 @@ describe('a write by a client that has seen a version', () => {
     expect(lan.clock.now()).toBeLessThan(700);
     await lan.runUntilSettled(b.exchange.catchUp.backfillUpTo(PAGE, 2));
     expect(lan.clock.now()).toBeLessThan(6_000);
+  });
+});
+
+describe('a host that returns', () => {
+  /** Host b has missed `count` versions. Each response with versions then takes `pageMs`. */
+  async function behindBy(count: number, pageMs = () => 0) {
+    const lan = new TestLan();
+    const [a, b] = [await lan.add('a'), await lan.add('b')];
+    for (let n = 0; n < count; n++) await putAlone(lan, a, 'text', `${PAGE}/${n}`);
+    lan.override(a, TOPICS.get, (honest) => async (from, body) => {
+      if (decodeGetRequest(body).ids.length > 0) await pause(lan.clock, pageMs());
+      return honest(from, body);
+    });
+    onTestFinished(() => b.exchange.stop());
+    return { lan, a, b };
+  }
+
+  it('is ready after its first sync if it missed nothing', async () => {
+    const { lan, b } = await behindBy(0);
+    b.exchange.start();
+    expect(b.exchange.isBehind).toBe(true);
+    await passTime(lan, 500);
+    expect(b.exchange.isBehind).toBe(false);
+  });
+
+  it('is behind until it has copied every version', async () => {
+    const { lan, a, b } = await behindBy(200, () => 1_000);
+    b.exchange.start();
+    let seconds = 0;
+    for (; b.exchange.isBehind; seconds++) await passTime(lan, 1_000);
+    expect(seconds).toBeGreaterThan(2);
+    expect(b.store.hash).toEqual(a.store.hash);
+  });
+
+  it('does not wait long for a peer that is down, or that stops delivering', async () => {
+    let pages = 0;
+    const { lan, a, b } = await behindBy(200, () => (pages++ < 2 ? 0 : 25_000));
+    lan.cut = () => true;
+    b.exchange.start();
+    await passTime(lan, 2_000);
+    expect(b.exchange.isBehind).toBe(false);
+    lan.cut = () => false;
+    lan.notifyPeer(b, a.signer.peerId);
+    await passTime(lan, 1_000);
+    expect(b.exchange.isBehind).toBe(true);
+    await passTime(lan, 5_000);
+    expect(b.exchange.isBehind).toBe(false);
+  });
+
+  it('is not held for more than ten minutes by a peer that keeps delivering', () => {
+    const { clock } = new TestLan();
+    const backlog = new Backlog(clock);
+    backlog.noteStart();
+    for (let second = 0; second < 700; second++) {
+      backlog.noteCopied(100);
+      expect(backlog.isPending).toBe(second < 600);
+      clock.advance(1_000);
+    }
   });
 });

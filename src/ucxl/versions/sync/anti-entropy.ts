@@ -27,6 +27,7 @@ import { SerialQueue } from '../../../base/serial-queue.ts';
 import { stallCount } from '../../../base/stall-detector.ts';
 import { every } from '../../../base/task.ts';
 import type { Cursor } from '../store/incarnations.ts';
+import { Backlog } from './backlog.ts';
 import { PullReplicator, type PullReplicatorDeps } from './pull-replicator.ts';
 
 /** The interval of the round-robin sync. */
@@ -58,6 +59,7 @@ const disconnected = (peer: PeerId): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', `${peer} disconnected during version sync`);
 
 export class VersionAntiEntropy {
+  readonly backlog: Backlog;
   readonly #deps: PullReplicatorDeps;
   readonly #replicator: PullReplicator;
   readonly #turns = new SerialQueue();
@@ -88,7 +90,15 @@ export class VersionAntiEntropy {
 
   constructor(deps: PullReplicatorDeps) {
     this.#deps = deps;
-    this.#replicator = new PullReplicator(deps);
+    this.backlog = new Backlog(deps.clock);
+    const add: PullReplicatorDeps['add'] = async (...args) => {
+      const [, from] = args;
+      const arrivals = await deps.add(...args);
+      const added = arrivals.filter(({ admission }) => admission.state === 'added');
+      if (!this.#coveredGaps.has(from)) this.backlog.noteCopied(added.length);
+      return arrivals;
+    };
+    this.#replicator = new PullReplicator({ ...deps, add });
   }
 
   start(): void {
@@ -103,6 +113,7 @@ export class VersionAntiEntropy {
       this.#inSync.delete(peer);
       this.#failed.delete(peer);
       this.#coveredGaps.delete(peer);
+      if (live && direct.connected().length === 1) this.backlog.noteFirstPeer();
       if (live) onConnect(peer);
       else onDisconnect(peer);
     });
@@ -261,6 +272,7 @@ export class VersionAntiEntropy {
       if (isConnected && !isComplete && store.end === end) this.#retryFailed(peer);
       else this.#failed.delete(peer);
       if (!isComplete && store.end > end) this.#schedule(peer, RETRY_MS);
+      if (this.untried === 0) this.backlog.clear();
     }
   }
 
