@@ -110,6 +110,7 @@ export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'record.announce',
   'record.unseal',
   'lock.acquire',
+  'lock.renew',
   'lock.release',
   'job.submit',
   'channel.publish',
