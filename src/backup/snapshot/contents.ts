@@ -201,6 +201,9 @@ export class Completeness {
       this.#problems.add('key', name, text);
     }
     const [problems, warnings] = [this.#problems.sentences(), this.#warnings.sentences()];
+    if (files.failure !== undefined) {
+      problems.push(`files: only ${counted(files.versions, 'version')} saved: ${files.failure}`);
+    }
     if (files.missing > 0) {
       const examples = joinNames(files.missingExamples.slice(0, LISTED_NAMES));
       problems.push(`files: ${counted(files.missing, 'content')} not found, including ${examples}`);

@@ -4,9 +4,10 @@
  * continue during the export. Content that this host lacks is fetched from the other hosts.
  * @module
  */
-import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
+import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { contentPin, encode } from '../../base/codec.ts';
-import { isBadMessage, toBzzzError } from '../../base/errors.ts';
+import { errorText, isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { SwitchedStore } from '../../dht/backends/switched-store.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
@@ -23,7 +24,6 @@ import { readBatch, type VersionStore } from '../../ucxl/versions/store/store.ts
 import { openVersion, type Version } from '../../ucxl/versions/store/version.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import {
-  DigestSet,
   entryName,
   FileCounts,
   type FileEntry,
@@ -38,6 +38,8 @@ const PACK_BYTES = 262_144;
 const OVERHEAD_BYTES = 512;
 /** The versions whose small contents are fetched together. */
 const BATCH_SIZE = 64;
+/** 8 GiB of blocks. */
+const RECENT_BLOCKS = 32_768;
 
 /** Direct access to the stored files. */
 export interface FileSources {
@@ -75,7 +77,8 @@ interface Usage {
 /**
  * Exports the versions that exist at the time of this call, even if iteration begins later.
  * An entry's bytes are valid only until the next entry is requested.
- * @throws DISK_FAILED, DRAINING or the reason of `signal`, during iteration.
+ * An error ends the entries early and becomes the summary's `failure`, so that the keys are saved.
+ * @throws DRAINING or the reason of `signal`, during iteration.
  */
 export const exportFiles = (
   records: ExportedRecords,
@@ -86,10 +89,11 @@ class FileExport {
   readonly #records: ExportedRecords;
   readonly #signal: AbortSignal;
   readonly #end: number;
-  readonly #summary: Pick<FilesSummary, 'addresses' | 'isStale' | 'missingExamples'>;
-  readonly #versions = new DigestSet();
-  readonly #contents = new DigestSet();
-  readonly #blocks = new DigestSet();
+  readonly #summary: Omit<FilesSummary, keyof FileCounts>;
+  readonly #versions = new Set<VersionId>();
+  readonly #contents = new Set<string>();
+  /** The last blocks that were exported. An earlier one is repeated. */
+  readonly #blocks = new BoundedMap<string, true>(RECENT_BLOCKS);
   /** Peers that failed a request for small contents, and are not asked again. */
   readonly #failed = new Set<PeerId>();
   /** The result of `#scanUnpinned`, which runs when it is first needed. */
@@ -110,7 +114,7 @@ class FileExport {
     const counts = new FileCounts();
     const pack: FileItem[] = [];
     let [n, size] = [0, 0];
-    for await (const item of this.#items()) {
+    for await (const item of this.#itemsUntilFailure()) {
       this.#signal.throwIfAborted();
       counts.add(item);
       if (item.t === 'block') {
@@ -126,6 +130,16 @@ class FileExport {
     }
     if (pack.length > 0) yield { name: entryName(n, 'pack'), bytes: encode(pack) };
     return { ...this.#summary, ...counts };
+  }
+
+  async *#itemsUntilFailure(): AsyncGenerator<FileItem> {
+    try {
+      yield* this.#items();
+    } catch (thrown) {
+      this.#signal.throwIfAborted();
+      if (toBzzzError(thrown).code === 'DRAINING') throw thrown;
+      this.#summary.failure = errorText(thrown);
+    }
   }
 
   async *#items(): AsyncGenerator<FileItem> {
@@ -244,10 +258,10 @@ class FileExport {
   ): AsyncGenerator<FileItem, { isCertain: boolean } | undefined> {
     const { blocks } = this.#records.content;
     try {
-      const isKnown = (cid: string): boolean => this.#blocks.has(cid);
+      const isKnown = (cid: string): boolean => this.#blocks.get(cid) !== undefined;
       for await (const { cid, bytes } of blocks.readBlocks(list, this.#signal, isKnown)) {
-        if (!this.#blocks.has(cid)) yield { t: 'block', bytes };
-        this.#blocks.add(cid);
+        if (!isKnown(cid)) yield { t: 'block', bytes };
+        this.#blocks.set(cid, true);
       }
       return undefined;
     } catch (thrown) {

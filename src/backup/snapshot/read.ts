@@ -30,7 +30,8 @@ import {
   type SnapshotKey,
   sealEntries,
 } from './contents.ts';
-import { type FileEntry, FilesChecker, isBlockName } from './files.ts';
+import { type FileEntry, isBlockName } from './files.ts';
+import { FilesChecker } from './files-check.ts';
 import {
   ArchiveReader,
   damagedSnapshot,
@@ -119,11 +120,12 @@ export async function readSnapshot(
       return await check();
     } catch (thrown) {
       options.signal?.throwIfAborted();
-      throw thrown instanceof BzzzError ? damagedSnapshot(file, errorText(thrown)) : thrown;
+      const isDamage = thrown instanceof BzzzError && thrown.code !== 'DISK_FAILED';
+      throw isDamage ? damagedSnapshot(file, errorText(thrown)) : thrown;
     }
   };
   await using reader = new ArchiveReader(watched(file, parts, options), file);
-  const files = new FilesChecker(await reader.head());
+  using files = new FilesChecker(await reader.head());
   const entries = new BufferedEntries();
   for await (const entry of reader.entries(true)) {
     if (isCaEntry(entry)) await verifying(() => caPart.decode(entry.bytes));

@@ -20,6 +20,7 @@ import type { Advice } from '../../net/diagnostics/types.ts';
 import { ignoreMissing } from '../../system/atomic-write.ts';
 import type { Location } from '../../system/mounts.ts';
 import { ACCEPT_FILE, wrongDestination } from './destination.ts';
+import type { Outcome } from './format.ts';
 import { lostByReplacing, type Restorable } from './restorable.ts';
 import { type Comparison, pruneSnapshots } from './retention.ts';
 
@@ -50,7 +51,7 @@ export interface ScheduleDeps extends Env {
   readonly save: (
     path: string,
     signal: AbortSignal,
-  ) => Promise<{ readonly problems: readonly string[]; readonly keys: number }>;
+  ) => Promise<Pick<Outcome, 'problems' | 'keys'> & { readonly files?: Partial<Outcome['files']> }>;
   readonly restorable: (path: string, signal: AbortSignal) => Promise<Restorable>;
   readonly isIntact: (path: string, signal: AbortSignal) => Promise<boolean>;
 }
@@ -267,13 +268,14 @@ export class SnapshotSchedule {
     // Record the name first, so that the files of a crashed save are recognized.
     const names = [...earlier, name].slice(-MAX_NAMES);
     await this.#store({ ...row, names });
-    const { problems, keys } = await save(join(dir, name), signal);
+    const { problems, keys, files } = await save(join(dir, name), signal);
     this.#savedKeys = keys;
     const [problem] = problems;
     if (problem !== undefined) {
       await this.#prune(dir, { ...row, names }, Number.POSITIVE_INFINITY, signal);
+      const remedy = files?.failure === undefined ? 'bring all hosts online' : 'check the disks';
       throw new BzzzError('NOT_FOUND', `the snapshot is incomplete: ${problem}`, {
-        hint: `bring all hosts online; for details, run \`bzzz snapshot verify ${join(dir, name)}.incomplete\``,
+        hint: `${remedy}; for details, run \`bzzz snapshot verify ${join(dir, name)}.incomplete\``,
       });
     }
     const { size: bytes } = await stat(join(dir, name));

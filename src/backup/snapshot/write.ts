@@ -28,6 +28,7 @@ import {
   rowEntries,
   type SnapshotKey,
 } from './contents.ts';
+import { FileCounts, type FileEntry, type FilesSummary } from './files.ts';
 import { type ExportedRecords, exportFiles } from './files-export.ts';
 import { ArchiveWriter, type Entry, isSnapshotIntact } from './format.ts';
 import { readRestorable } from './read.ts';
@@ -53,6 +54,14 @@ const MAX_UNCONFIRMED = 8;
 /** Keys are written in time slices. With a write for each key, a busy host would need minutes. */
 const SLICE_MS = 20;
 
+const noFiles = (failure: string): FilesSummary => ({
+  ...new FileCounts(),
+  addresses: 0,
+  missingExamples: [],
+  isStale: false,
+  failure,
+});
+
 export class SnapshotMaker {
   readonly #deps: SnapshotDeps;
   /** Complete snapshots by digest. */
@@ -69,9 +78,14 @@ export class SnapshotMaker {
   /**
    * Streams a new snapshot. A part is valid only until the next one is requested.
    * @param reusesReceipts challenges the holders only for the keys whose receipts are outdated.
+   * @param withoutFiles the reason to leave out the stored files, if there is one.
    * @throws CONFLICT before the first byte if this host has no recovery list.
    */
-  async *stream(signal?: AbortSignal, reusesReceipts = false): AsyncGenerator<Uint8Array> {
+  async *stream(
+    signal?: AbortSignal,
+    reusesReceipts = false,
+    withoutFiles?: string,
+  ): AsyncGenerator<Uint8Array> {
     if (this.#deps.party.protection.list.length === 0) {
       throw new BzzzError('CONFLICT', 'cannot save a snapshot without recovery keys', {
         why: "a snapshot contains each host's shares, encrypted to that host's recovery key",
@@ -79,7 +93,7 @@ export class SnapshotMaker {
       });
     }
     try {
-      for await (const part of this.#archive(signal, reusesReceipts)) {
+      for await (const part of this.#archive(signal, reusesReceipts, withoutFiles)) {
         signal?.throwIfAborted();
         yield part;
       }
@@ -93,12 +107,19 @@ export class SnapshotMaker {
 
   /**
    * Writes an automatic snapshot, as {@link storeSnapshot} does, and records it if complete.
+   * If the disk cannot take it, an incomplete snapshot without the stored files is written instead.
    * @param maxBytes the room that the database can spare, if the file is on its disk.
    */
   async save(path: string, signal?: AbortSignal, maxBytes = Infinity): Promise<SavedSnapshot> {
     const { clusterId } = this.#deps.roster.view;
-    const parts = limitSize(this.stream(signal, true), maxBytes);
-    const saved = await storeSnapshot(path, parts, { clusterId, signal });
+    const store = (withoutFiles?: string): Promise<SavedSnapshot> => {
+      const parts = limitSize(this.stream(signal, true, withoutFiles), maxBytes);
+      return storeSnapshot(path, parts, { clusterId, signal });
+    };
+    const saved = await store().catch((thrown: unknown) => {
+      if (!(thrown instanceof BzzzError && thrown.code === 'DISK_FAILED')) throw thrown;
+      return store([errorText(thrown), thrown.hint].filter(Boolean).join('; '));
+    });
     if (saved.isComplete) await this.confirm(saved.digest);
     this.#last = saved;
     return saved;
@@ -129,6 +150,7 @@ export class SnapshotMaker {
   async *#archive(
     signal: AbortSignal | undefined,
     reusesReceipts: boolean,
+    withoutFiles: string | undefined,
   ): AsyncGenerator<Uint8Array> {
     const { roster, party, records, signer, clock } = this.#deps;
     const createdAtMs = clock.wallMs();
@@ -183,7 +205,10 @@ export class SnapshotMaker {
     }
 
     await using _closed = files;
-    let next = await files.next();
+    let next: IteratorResult<FileEntry, FilesSummary> =
+      withoutFiles === undefined
+        ? await files.next()
+        : { done: true, value: noFiles(withoutFiles) };
     for (; !next.done; next = await files.next()) yield* writer.addParts(next.value);
     const outcome = completeness.finish(next.value);
     const { bytes, digest } = writer.finish(outcome, signer);

@@ -5,14 +5,14 @@
 import type { FilesSummary } from '../../backup/snapshot/files.ts';
 import { exportFiles } from '../../backup/snapshot/files-export.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
-import { toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Records } from '../../node/records/records.ts';
 import type { KeyUnwrapper } from '../../ucxl/encrypted/keys.ts';
 import { peekPreamble, readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 
-export interface FilesReport extends Omit<FilesSummary, 'isStale'> {
+export interface FilesReport extends Omit<FilesSummary, 'isStale' | 'failure'> {
   /** The addresses of the encrypted files that none of the restored hosts can decrypt. */
   readonly undecryptable: readonly string[];
 }
@@ -25,7 +25,13 @@ export async function checkFiles(
   const entries = exportFiles(records);
   let step = await entries.next();
   while (!step.done) step = await entries.next();
-  const { isStale: _isStale, ...summary } = step.value;
+  const { isStale: _isStale, failure, ...summary } = step.value;
+  if (failure !== undefined) {
+    throw new BzzzError('DISK_FAILED', 'cannot read the restored files back', {
+      why: failure,
+      hint: 'check that $TMPDIR has free space, and try another snapshot',
+    });
+  }
   const { store } = records.files;
   const undecryptable: string[] = [];
   for await (const { id, at, pin, type } of store.feed(0)) {

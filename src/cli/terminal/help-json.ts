@@ -88,7 +88,7 @@ export const JSON_OUTPUT: HelpTable = {
       [
         [
           'snapshot save',
-          '{INFO, complete, bytes, keys, files:{addresses, versions, contents, bytes, missing, missingExamples, isStale}}',
+          '{INFO, complete, bytes, keys, files:{addresses, versions, contents, bytes, missing, missingExamples, isStale, failure?}}',
         ],
         [
           'snapshot verify',

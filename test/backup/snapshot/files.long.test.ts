@@ -4,12 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import {
-  type FileEntry,
-  type FileItem,
-  FilesChecker,
-  itemsOf,
-} from '../../../src/backup/snapshot/files.ts';
+import { type FileEntry, type FileItem, itemsOf } from '../../../src/backup/snapshot/files.ts';
+import { FilesChecker } from '../../../src/backup/snapshot/files-check.ts';
 import { exportFiles } from '../../../src/backup/snapshot/files-export.ts';
 import { importFiles } from '../../../src/backup/snapshot/files-import.ts';
 import { contentPin, encode } from '../../../src/base/codec.ts';
@@ -83,7 +79,7 @@ async function stop(host: Host): Promise<void> {
 async function save(host: Host, meanwhile?: () => Promise<unknown>) {
   const stream = exportFiles(host.node.records);
   await meanwhile?.();
-  const checker = new FilesChecker(host.node.roster.view);
+  using checker = new FilesChecker(host.node.roster.view);
   const entries: FileEntry[] = [];
   let next = await stream.next();
   for (; !next.done; next = await stream.next())
@@ -190,7 +186,7 @@ it.each<[FileItem['t'], string]>([
     items.findIndex(({ t }) => t === kind),
     1,
   );
-  const checker = new FilesChecker(a.node.roster.view);
+  using checker = new FilesChecker(a.node.roster.view);
   expect(() => {
     for (const item of items)
       checker.add(

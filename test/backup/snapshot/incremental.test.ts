@@ -1,10 +1,11 @@
-/** Counts the work of automatic snapshots, of which each new key causes one. */
-import { mkdtempSync, rmSync, truncateSync } from 'node:fs';
+/** Automatic snapshots: their work, which each new key causes, and what they save if the files fail. */
+import { mkdtempSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { openSnapshot, readRestorable } from '../../../src/backup/snapshot/read.ts';
 import { NOTHING_RESTORABLE } from '../../../src/backup/snapshot/restorable.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { suiteOf } from '../../../src/threshold/suites/index.ts';
@@ -84,6 +85,39 @@ it(
 
       truncateSync(path, 2_048);
       expect(await snapshots.restorable(path, signal)).toEqual(NOTHING_RESTORABLE);
+    }),
+  120_000,
+);
+
+it(
+  'saves the keys if the files cannot be read, or do not fit',
+  () =>
+    withCluster(async (a, b, dir) => {
+      const { snapshots, records } = a.node;
+      await a.call('POST', '/v1/keys', { name: 'k', suite: 'ed25519', threshold: 2, parties: 2 });
+      await until('the key has spread', () => b.node.party.key('k').status === 'active');
+      const content = testRandom('large').bytes(600_000);
+      await records.versions.put(records.resolver, 'ucxl://shared:files@bzzz:root/f', content, {});
+      const path = join(dir, 'lab.snap');
+      const complete = await snapshots.save(path);
+      const restorable = await readRestorable(path);
+
+      const tooLarge = await snapshots.save(path, undefined, 300_000);
+      using _failing = vi.spyOn(records.content.blocks, 'readBlocks').mockImplementation(() => {
+        throw new BzzzError('DISK_FAILED', 'input/output error');
+      });
+      const unreadable = await snapshots.save(path);
+
+      for (const [{ file }, reason] of [
+        [tooLarge, /^files: only 0 versions saved: .* too little room .* set snapshot.dir/],
+        [unreadable, /^files: only 0 versions saved: input.output error$/],
+      ] as const) {
+        const { manifest } = await openSnapshot(file);
+        expect(manifest).toMatchObject({ keys: 1, problems: [expect.stringMatching(reason)] });
+        expect(await readRestorable(file)).toEqual(restorable);
+      }
+      expect((await openSnapshot(path)).manifest.digest).toBe(complete.digest);
+      expect(readdirSync(dir).filter((name) => name.startsWith('lab.'))).toHaveLength(3);
     }),
   120_000,
 );

@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { type FileEntry, FilesChecker } from '../../../src/backup/snapshot/files.ts';
+import type { FileEntry } from '../../../src/backup/snapshot/files.ts';
+import { FilesChecker } from '../../../src/backup/snapshot/files-check.ts';
 import { exportFiles, type FileSources } from '../../../src/backup/snapshot/files-export.ts';
 import { importFiles } from '../../../src/backup/snapshot/files-import.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
@@ -85,7 +86,7 @@ async function stop(host: Host): Promise<void> {
 
 async function save({ node }: Host): Promise<readonly FileEntry[]> {
   const stream = exportFiles(node.records);
-  const checker = new FilesChecker(node.roster.view);
+  using checker = new FilesChecker(node.roster.view);
   const entries: FileEntry[] = [];
   let next = await stream.next();
   for (; !next.done; next = await stream.next())
