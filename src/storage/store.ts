@@ -28,6 +28,7 @@ import {
 } from './integrity.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { iterateInPages } from './paged-iterator.ts';
+import { Reclaimer } from './reclaim.ts';
 import { RemovedFilesGuard } from './removed-files.ts';
 import { isOpenWithoutLock } from './removed-lock.ts';
 import { type Database, reopenAfterFailure } from './reopen-after-failure.ts';
@@ -180,9 +181,11 @@ export async function openStore(
   const reserve = new SpaceKeeper(path, { database, testWrite: () => db.del('!') });
   await reserve.refresh();
   const filter = new KeyFilter(db);
+  const sweeps = sweeper(db, path, reopening);
+  // Only the stored files shrink. The other namespaces are small, or stay at their limits.
+  const reclaimer = new Reclaimer(db, prefixOf('versions'), sweeps);
   const written = commitInGroups(db, writes);
   iterateInPages(db, settled);
-  const sweeps = sweeper(db, path, reopening);
   return {
     ...integrity,
     db,
@@ -199,6 +202,7 @@ export async function openStore(
     freeSpace: () => reserve.maintain(),
     async close() {
       await filter.close();
+      await reclaimer.close();
       await sweeps.idle();
       // This is the last chance for the writes that wait for a retry.
       reopening.retryNow();

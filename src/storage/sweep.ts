@@ -38,6 +38,8 @@ export interface Sweeper {
    * @param keys of equal length.
    */
   runFor(keys: readonly string[]): Promise<void>;
+  /** A plain compaction. During a sweep, it could move a row to a level that the sweep skips. */
+  compact(first: string, last: string): Promise<void>;
   /** Resolves when no sweep is running, whether or not the last one failed. */
   idle(): Promise<void>;
 }
@@ -113,6 +115,8 @@ export function sweeper(
     async runFor(keys) {
       for (const prefix of prefixesOf(keys)) await run(prefix);
     },
+    compact: (first, last) =>
+      queue.run(() => (db as Database & Compactable).compactRange(first, last)),
     idle: () => queue.idle(),
   };
 }
