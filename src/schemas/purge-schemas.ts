@@ -25,6 +25,10 @@ export const purged = z.strictObject({
     description:
       'Contents that are not erased because other files have them, with up to 10 of those',
   }),
+  truncated: z.literal(true).optional().meta({
+    description:
+      'All versions are purged, but versions, contents and kept describe only the newest 10,000',
+  }),
   erased: hosts('Hosts that have erased the contents'),
   pending: hosts('Hosts that are offline or still working, and will erase the contents'),
 });

@@ -83,6 +83,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/ucxl/versions/store/admission.ts',
     'src/ucxl/versions/store/content-store.ts',
     'src/ucxl/versions/erase/purges.ts',
+    'src/ucxl/versions/erase/stored-history.ts',
     'src/ucxl/versions/store/store.ts',
   ],
   'is between a host and its own clients': [

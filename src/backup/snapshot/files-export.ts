@@ -155,7 +155,7 @@ class FileExport {
     // Content can exist without a version, for example if it was announced.
     for await (const bytes of contentRecords()) {
       const pin = contentPin(bytes);
-      if (purges.isRevoked(pin)) continue;
+      if (await purges.isRevoked(pin)) continue;
       yield { t: 'record', bytes };
       if (this.#contents.has(pin) || asBlockList(bytes) === undefined) continue;
       yield* this.#large(pin, bytes, self);
@@ -164,7 +164,8 @@ class FileExport {
 
   async *#batch(versions: readonly Version[]): AsyncGenerator<FileItem> {
     const { purges } = this.#records.files;
-    const revoked = new Set(versions.map(({ pin }) => pin).filter((pin) => purges.isRevoked(pin)));
+    const isRevoked = await Promise.all(versions.map(({ pin }) => purges.isRevoked(pin)));
+    const revoked = new Set(versions.map(({ pin }) => pin).filter((_, i) => isRevoked[i]));
     const small = await this.#smallContents(versions.filter(({ pin }) => !revoked.has(pin)));
     for (const version of versions) {
       const { id, pin, envelope } = version;

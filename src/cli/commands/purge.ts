@@ -165,10 +165,8 @@ function resultText(
   const erased = hostsIn(files, 'erased').filter((peer) => !pending.includes(peer));
   const row = (name: string, peers: readonly string[], note = ''): [string, string][] =>
     peers.length === 0 ? [] : [[name, `${peers.map(nameOf).join(', ')}${note}`]];
-  const versions = counted(
-    files.reduce((sum, one) => sum + one.versions, 0),
-    'version',
-  );
+  const count = files.reduce((sum, one) => sum + one.versions, 0);
+  const versions = `${files.some(({ truncated }) => truncated) ? 'at least ' : ''}${counted(count, 'version')}`;
   const erasesAny = files.some(({ contents }) => contents > 0);
   return fields([
     ...(isDirectory ? [] : files.flatMap(({ address }) => addressRows(address))),

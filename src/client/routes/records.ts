@@ -134,6 +134,7 @@ export interface RecordsRoutes {
       versions: number;
       contents: number;
       kept: { pin: string; addresses: string[] }[];
+      truncated?: true;
       erased: string[];
       pending: string[];
       old?: string[];

@@ -83,7 +83,7 @@ export interface DatastoreDeps {
   /** Looks up a valid value that this node keeps in another store. Peers can read it too. */
   readonly elsewhere?: (rule: Rule) => Promise<Uint8Array | undefined>;
   /** Whether a valid value is purged content, which must not be stored again. */
-  readonly isPurged?: (rule: Rule, value: Uint8Array) => boolean;
+  readonly isPurged?: (rule: Rule, value: Uint8Array) => Promise<boolean>;
   readonly reserve?: Pick<DiskReserve, 'take'>;
 }
 
@@ -408,7 +408,7 @@ export class ValidatingDatastore extends LevelDatastore {
     key: Uint8Array,
     value: Uint8Array,
   ): Promise<Uint8Array> {
-    if (this.#deps.isPurged?.(rule, value)) throw refused('purged', 'the content was purged');
+    if (await this.#deps.isPurged?.(rule, value)) throw refused('purged', 'the content was purged');
     const raw = await this.#raw(path);
     this.#resolveDoubt(path, raw);
     const current = this.#checked(key, this.#parse(path, raw)?.value);

@@ -40,8 +40,11 @@ const isList = (value: Uint8Array | undefined): boolean =>
   value !== undefined && asBlockList(value) !== undefined;
 
 /** Whether a DHT content record has the bytes of purged content. */
-export const isPurgedRecord = (purges: Purges, pin: string, value: Uint8Array): boolean =>
-  purges.isRevoked(pin) && !isList(value);
+export const isPurgedRecord = async (
+  purges: Purges,
+  pin: string,
+  value: Uint8Array,
+): Promise<boolean> => (await purges.isRevoked(pin)) && !isList(value);
 
 export function otherCopies(deps: CopiesDeps): OtherCopies {
   const { store, rules, datastore, journal, blocks, purges } = deps;
@@ -50,7 +53,7 @@ export function otherCopies(deps: CopiesDeps): OtherCopies {
   return {
     async delete(pin) {
       // Otherwise two hosts could keep restoring each other's replica with the same statement.
-      purges.voidRequestsUntil(pin, await blocks.erase(pin));
+      await purges.voidRequestsUntil(pin, await blocks.erase(pin));
       const key = keyOf(pin);
       if (!isList(await journal.read(key))) await journal.drop([{ namespace, suffix: pin }]);
       if (!isList(await datastore.stored(key))) await datastore.drop(key);

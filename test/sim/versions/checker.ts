@@ -212,10 +212,10 @@ export class Checker {
         if (((await purges?.markerOf(version)) !== undefined) !== purged.has(version))
           this.fail('A10', `${what} is ${purged.has(version) ? 'not ' : ''}purged`);
         const isStored = (await contents.get(pin)) !== undefined;
-        if (!live.has(pin) && (isStored || purges?.isErased(pin) !== true))
+        if (!live.has(pin) && (isStored || (await purges?.isErased(pin)) !== true))
           this.fail('A10', `the content of ${what} is not erased`);
         const isLost = !isStored && this.stats.disks === 0;
-        if (live.has(pin) && (isLost || purges?.isRevoked(pin) === true))
+        if (live.has(pin) && (isLost || (await purges?.isRevoked(pin)) === true))
           this.fail('A10', `the content of ${what} is lost`);
       }
     }

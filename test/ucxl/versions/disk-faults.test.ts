@@ -134,7 +134,8 @@ it('erases more than one batch of contents, except those that are still needed',
   await pass(lan, 3);
   const isStored = await Promise.all(pins.map((pin) => a.contents.has(pin)));
   expect(pins.filter((_, i) => isStored[i])).toEqual(pins.slice(0, 2));
-  expect(pins.filter((pin) => a.purges.isErased(pin))).toEqual(pins.slice(2));
+  const isErased = await Promise.all(pins.map((pin) => a.purges.isErased(pin)));
+  expect(pins.filter((_, i) => isErased[i])).toEqual(pins.slice(2));
 });
 
 describe.each([false, true])('a failed write (applied: %s)', (isApplied) => {
@@ -173,7 +174,7 @@ describe.each([false, true])('a failed write (applied: %s)', (isApplied) => {
       expect(await faulty.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 2, open: 1 });
       expect(await faulty.contents.has(kept.version.pin!)).toBe(true);
       expect(await faulty.contents.has(secret.version.pin!)).toBe(false);
-      expect(faulty.purges.isErased(secret.version.pin!)).toBe(true);
+      expect(await faulty.purges.isErased(secret.version.pin!)).toBe(true);
       expect(faulty.ballots.all).toEqual([]);
       if (!hasFailed) return expect(step).toBeGreaterThan(8);
     }

@@ -1,16 +1,15 @@
 /** Which versions and contents a purge covers when hosts write concurrently. */
 import { describe, expect, it } from 'vitest';
-import type { VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { Eraser } from '../../../src/ucxl/versions/erase/eraser.ts';
-import { coverageOf, type PurgeInput } from '../../../src/ucxl/versions/erase/purge-rule.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
 import { Uploads } from '../../../src/ucxl/versions/erase/uploads.ts';
+import { signVersion, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import { quietLogger as log } from '../../support/world.ts';
-import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
+import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
 const purge = (lan: TestLan, host: TestHost) =>
   versionsOf(lan, host).purge(parseConcrete(PAGE), {});
@@ -31,7 +30,8 @@ it('purges concurrent versions that are older or have purged content, and keeps 
   for (const { purges } of [a, b]) {
     const markers = await Promise.all(versions.map(({ version }) => purges.markerOf(version)));
     expect(markers.map((marker) => marker?.seq)).toEqual([2, 2, 2, undefined, undefined]);
-    const revoked = versions.map(({ version }) => purges.isRevoked(version.pin));
+    await purges.settle();
+    const revoked = await Promise.all(versions.map(({ version }) => purges.isRevoked(version.pin)));
     expect(revoked).toEqual([true, false, true, false, false]);
   }
 });
@@ -80,7 +80,7 @@ it('repeats an erasure that a restart interrupted, and spares a running write', 
   eraser.start();
   await a.purges.settle();
   await new Promise(setImmediate);
-  expect([sweeps, a.purges.isErased(pin)]).toEqual([0, false]);
+  expect([sweeps, await a.purges.isErased(pin)]).toEqual([0, false]);
   unprotect();
   await expect.poll(() => a.purges.isErased(pin)).toBe(true);
   expect(sweeps).toBe(1);
@@ -108,20 +108,26 @@ it('spares later writes if a retry on another host has left no head above the ma
   expect((await putText(b, 'next')).version.parents).toEqual([version.id]);
 });
 
-it('does linear work for many concurrent markers, and purges all their ancestors', () => {
-  const count = 300;
-  const versions = Array.from({ length: count }, (_, i): PurgeInput[] => {
-    const id = `file ${i}` as VersionId;
-    const marker = { id: `marker ${i}` as VersionId, pin: null, isPurge: true } as const;
-    return [
-      { id, seq: 1, parents: [], pin: `${i}`, timeMs: i % 2 ? 1 : 3 },
-      { ...marker, seq: 2, parents: [id], timeMs: 2 },
-    ];
-  }).flat();
-  const purged = [...coverageOf(versions)].flatMap((one) => one.purged);
-  expect(new Set(purged).size).toBe(count);
-  expect(purged.length).toBeLessThan(17 * count);
-});
+it('resumes the purge of a history of several pages after a restart', async () => {
+  const lan = new TestLan();
+  let a = await lan.add('a');
+  const versions: Version[] = [];
+  for (let seq = 1; seq <= 10_100; seq++) {
+    const parents = versions.slice(-1).map(({ id }) => id);
+    const body = { at: PAGE, seq, parents, timeMs: 0, size: 1, type: '' };
+    const pin = seq % 10 === 1 ? contentPin(utf8Bytes(`${seq}`)) : null;
+    versions.push(signVersion(a.signer, CLUSTER, { ...body, pin }));
+  }
+  await a.store.add(versions);
+  expect(await purge(lan, a)).toMatchObject({ purged: 999, isTruncated: true });
+  const { version: later } = await putText(a, '1');
+  expect(await a.purges.markerOf(later)).toBeUndefined();
+  expect(a.purges.hasApplied(PAGE)).toBe(false);
+  a = await lan.restart(a);
+  await a.purges.settle();
+  const isRevoked = await Promise.all(versions.map(({ pin }) => a.purges.isRevoked(pin)));
+  expect(versions.filter(({ pin }, i) => pin !== null && !isRevoked[i])).toEqual([versions[0]]);
+}, 60_000);
 
 it('erases a content once, and not again after a restart', async () => {
   const lan = new TestLan();
@@ -131,8 +137,8 @@ it('erases a content once, and not again after a restart', async () => {
   for (const isErased of [false, true]) {
     const purges = await Purges.open({ ...a, nextTurn: async () => {} });
     await purges.settle();
-    expect(purges.isErased(pin)).toBe(isErased);
-    await purges.markErased(purges.unerased);
+    expect(await purges.isErased(pin)).toBe(isErased);
+    for await (const page of purges.unerased()) await purges.markErased(page);
   }
 });
 
@@ -141,8 +147,8 @@ it('leaves a valid time for a new write, whatever time a member has signed', asy
   const a = await lan.add('a');
   const pin = (await putText(a, 'secret')).version.pin!;
   await purge(lan, a);
-  a.purges.voidRequestsUntil(pin, Number.MAX_SAFE_INTEGER);
-  expect(Number.isSafeInteger(a.purges.revokedAt(pin)! + 1)).toBe(true);
+  await a.purges.voidRequestsUntil(pin, Number.MAX_SAFE_INTEGER);
+  expect(Number.isSafeInteger((await a.purges.revokedAt(pin))! + 1)).toBe(true);
 });
 
 describe('the upload of a write that fails', () => {

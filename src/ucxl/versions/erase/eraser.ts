@@ -92,15 +92,22 @@ export class Eraser {
    */
   async protectWrite(pin: string): Promise<() => void> {
     const { purges } = this.#deps;
-    if (purges.isRevoked(pin)) await purges.expectCopy(pin);
-    this.#writes.set(pin, (this.#writes.get(pin) ?? 0) + 1);
-    if (purges.isRevoked(pin)) await this.#deletions.idle();
-    return () => {
+    const end = (): void => {
       const left = (this.#writes.get(pin) ?? 1) - 1;
       if (left === 0) this.#writes.delete(pin);
       else this.#writes.set(pin, left);
-      if (purges.isRevoked(pin)) this.#task.wake();
+      if (!purges.isIdle) this.#task.wake();
     };
+    this.#writes.set(pin, (this.#writes.get(pin) ?? 0) + 1);
+    try {
+      if (!(await purges.isRevoked(pin))) return end;
+      await purges.expectCopy(pin);
+    } catch (thrown) {
+      end();
+      throw thrown;
+    }
+    await this.#deletions.idle();
+    return end;
   }
 
   /**
@@ -121,51 +128,51 @@ export class Eraser {
 
   async #round(signal: AbortSignal): Promise<void> {
     const { purges, copies, reserve } = this.#deps;
-    await purges.settle();
-    const deleted: Revoked[] = [];
-    const { unerased } = purges;
-    for (let at = 0; at < unerased.length; at += BATCH_SIZE) {
-      await reserve?.prepareDeletion();
-      deleted.push(...(await this.#delete(unerased.slice(at, at + BATCH_SIZE), signal)));
+    // A long history takes minutes, and must not delay a shutdown.
+    await unlessAborted(purges.settle(), signal);
+    if (signal.aborted) return;
+    for await (const page of purges.unerased()) {
+      const deleted: Revoked[] = [];
+      for (let at = 0; at < page.length && !signal.aborted; at += BATCH_SIZE) {
+        await reserve?.prepareDeletion();
+        deleted.push(
+          ...(await this.#deletions.run(() => this.#delete(page.slice(at, at + BATCH_SIZE)))),
+        );
+      }
+      if (signal.aborted) return;
+      if (deleted.length === 0) continue;
+      await copies.sweep(deleted);
+      await purges.markErased(deleted);
     }
-    if (deleted.length === 0 || signal.aborted) return;
-    await copies.sweep(deleted);
-    await purges.markErased(deleted);
   }
 
-  /** @returns the contents that were deleted. The others must stay for now. */
-  async #delete(batch: readonly Revoked[], signal: AbortSignal): Promise<readonly Revoked[]> {
-    const deleted = new Set<string>();
-    while (!signal.aborted) {
-      const due = batch
-        .map(({ pin }) => pin)
-        .filter((pin) => !deleted.has(pin) && this.#isDue(pin));
-      if (due.length === 0) break;
-      await this.#deps.purges.settle();
-      for (const pin of await this.#deletions.run(() => this.#deleteIfSafe(due))) deleted.add(pin);
-    }
-    return batch.filter(({ pin }) => deleted.has(pin));
-  }
-
-  /** @returns the pins of which every copy was deleted. */
-  async #deleteIfSafe(pins: readonly string[]): Promise<readonly string[]> {
-    const { purges, contents, copies } = this.#deps;
-    // A version that has not been applied yet may need the content.
-    const isSafe = (pin: string): boolean => purges.isSettled && this.#isDue(pin);
+  /** @returns the contents of which every copy was deleted. The others must stay for now. */
+  async #delete(batch: readonly Revoked[]): Promise<readonly Revoked[]> {
+    const { contents, copies } = this.#deps;
     const kept = new Set<string>();
-    await contents.drop(pins, undefined, (pin) => {
-      if (!isSafe(pin)) kept.add(pin);
-      return kept.has(pin);
-    });
-    const dropped = pins.filter((pin) => !kept.has(pin) && isSafe(pin));
+    await contents.drop(
+      batch.map(({ pin }) => pin),
+      undefined,
+      (pin) => {
+        if (!this.#isDue(pin)) kept.add(pin);
+        return kept.has(pin);
+      },
+    );
+    const dropped = batch.filter(({ pin }) => !kept.has(pin) && this.#isDue(pin));
     // Even after a failure, a write must not start until the other deletions have ended.
-    for (const result of await Promise.allSettled(dropped.map((pin) => copies.delete(pin)))) {
+    for (const result of await Promise.allSettled(dropped.map(({ pin }) => copies.delete(pin)))) {
       if (result.status === 'rejected') throw result.reason;
     }
     return dropped;
   }
 
   #isDue(pin: string): boolean {
-    return this.#deps.purges.isRevoked(pin) && !this.#writes.has(pin) && !this.#replicas.has(pin);
+    return this.#deps.purges.mayErase(pin) && !this.#writes.has(pin) && !this.#replicas.has(pin);
   }
+}
+
+async function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<unknown>();
+  signal.addEventListener('abort', resolve);
+  await Promise.race([work, promise]).finally(() => signal.removeEventListener('abort', resolve));
 }

@@ -14,13 +14,18 @@
  *
  * A new version that is not purged makes its content live again. Its writer supplies the bytes.
  *
+ * The work has three stages, each of which reads its input from disk in pages: a *scan* of the feed
+ * finds the addresses whose markers must be applied, applying them marks the purged versions, and a
+ * *check* revokes their contents. A reader waits only for the addresses and contents that it needs.
+ *
  * | key | value |
  * | --- | --- |
  * | `z` | the offset of the first version not yet scanned |
- * | `z/a/<address>` | empty; the address has a marker |
+ * | `z/a/<address>` | the address has a marker: `cleanFrom`, 0 until it is applied, or empty if unknown |
  * | `z/v/<id>` | the offset of the marker that purged this version |
  * | `z/p/<pin>` | a revoked content |
- * | `z/t/<pin>` | empty; the content must be checked, and erased if it is revoked |
+ * | `z/t/<pin>` | empty; the content must be checked |
+ * | `z/e/<pin>` | empty; the content must be erased |
  * | `z/r/<pin>/<offset>` | empty; a version references the content |
  * | `z/r` | the offset of the first version not yet in that index, which is built on demand |
  * @module
@@ -28,44 +33,60 @@
 import { z } from 'zod';
 import type { VersionId } from '../../../base/brands.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
+import { KeyQueue } from '../../../base/key-queue.ts';
 import { LAST_INSTANT_MS, LIMITS } from '../../../base/limits.ts';
 import { Listeners } from '../../../base/listeners.ts';
-import type { KeyValue, KeyValueOp } from '../../../base/ports.ts';
+import type { KeyValueOp } from '../../../base/ports.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
+import { parseSeries } from '../../parse.ts';
 import type { Purged } from '../../version-reader.ts';
 import type { ContentStore } from '../store/content-store.ts';
-import { isCorruption, padded, readNumber } from '../store/rows.ts';
+import { padded, readNumber } from '../store/rows.ts';
 import { readBatch, type VersionStore } from '../store/store.ts';
 import { byRank, type Version } from '../store/version.ts';
-import { coverageOf, type PurgeInput } from './purge-rule.ts';
+import { applyMarkers } from './purge-rule.ts';
+import {
+  BATCH_SIZE,
+  type HistoryDeps,
+  inBatches,
+  StoredHistory,
+  type StoredVersion,
+  versionAt,
+} from './stored-history.ts';
 
-/** A version with its feed offset. */
-type StoredInput = PurgeInput & { readonly n: number; readonly request: string | undefined };
-
-export interface PurgesDeps {
-  /** Shared with the version store. */
-  readonly kv: KeyValue;
-  readonly store: Pick<VersionStore, 'at' | 'end' | 'feed' | 'offsetsOf' | 'onAdded'>;
+export interface PurgesDeps extends HistoryDeps {
+  readonly store: HistoryDeps['store'] & Pick<VersionStore, 'end' | 'feed' | 'onAdded'>;
   readonly contents: Pick<ContentStore, 'refuse'>;
-  /** Yields to the event loop. */
-  readonly nextTurn: () => Promise<void>;
 }
 
-/** A content that is waiting for erasure. A new request for the same pin is a new object. */
+/** A content that is waiting for erasure. */
 export interface Revoked {
   readonly pin: string;
   readonly isLarge: boolean;
 }
 
-/** What the purges at one address have covered. */
+/** What the purges at one address have covered, among its newest `MAX_SUMMARIZED` versions. */
 export interface PurgeSummary {
   /** The highest-ranked marker, if there is one. */
   readonly marker: Pick<Version, 'id' | 'seq'> | undefined;
-  /** The numbers of versions with content that are purged, and that are not. */
+  /** The number of purged versions with content. */
   readonly purged: number;
-  readonly remaining: number;
+  /** Whether another marker might purge more. */
+  readonly hasRemaining: boolean;
   /** The contents of the purged versions. */
   readonly pins: ReadonlySet<string>;
+  /** Whether the address has more versions. The other fields are then estimates. */
+  readonly isTruncated: boolean;
+}
+
+/** An address with a marker. A version is *clean* if it descends from all its markers. */
+interface MarkedAddress {
+  /** All versions with this number or a higher one are clean, and so are their children. */
+  cleanFrom: number;
+  /** A clean version, by which writes are recognized as clean while `cleanFrom` is unknown. */
+  tip?: VersionId | undefined;
+  /** The lowest number that has made it dirty since they were last applied. 0 for a marker. */
+  lowestNew: number;
 }
 
 /** `n` is the offset of one of its versions, and `timeMs` the latest time of those or their markers. */
@@ -77,29 +98,41 @@ const keys = {
   address: (at: string) => `z/a/${at}`,
   version: (id: VersionId) => `z/v/${id}`,
   revoked: (pin: string) => `z/p/${pin}`,
-  todo: (pin: string) => `z/t/${pin}`,
+  unchecked: (pin: string) => `z/t/${pin}`,
+  unerased: (pin: string) => `z/e/${pin}`,
   references: (pin: string) => `z/r/${pin}/`,
   indexCursor: 'z/r',
 } as const;
+const nameIn = (key: string): string => key.slice(keys.address('').length);
 const EMPTY = new Uint8Array();
-/** Versions or rows per database batch. */
-const BATCH_SIZE = 512;
+const UNKNOWN = Number.POSITIVE_INFINITY;
+const MAX_SUMMARIZED = 10_000;
+/** The contents that share one rewrite of the database's files. */
+const ERASURE_PAGE = 32_768;
 
 const put = (key: string, value: Uint8Array = EMPTY): KeyValueOp => ({ type: 'put', key, value });
+const del = (key: string): KeyValueOp => ({ type: 'del', key });
+const isClean = ({ cleanFrom, tip }: MarkedAddress, id: VersionId, seq = 0): boolean =>
+  id === tip || seq >= cleanFrom;
 
 export class Purges {
   /** Emits when there is work for `settle` or for the eraser. */
   readonly changes = new Listeners<void>();
   readonly #deps: PurgesDeps;
+  /** Serializes all changes of the rows. Long work takes one turn per batch. */
   readonly #queue = new SerialQueue();
-  /**
-   * The addresses with a marker. The value, if known, is a version that descends from all their
-   * markers. Its children cannot be purged, so ordinary writes need no look at the history.
-   */
-  readonly #addresses = new Map<string, VersionId | undefined>();
-  readonly #revoked = new Map<string, Revocation>();
-  readonly #unchecked = new Set<string>();
-  readonly #unerased = new Map<string, Revoked>();
+  readonly #applying = new KeyQueue();
+  readonly #settling = new SerialQueue();
+  readonly #addresses = new Map<string, MarkedAddress>();
+  /** The addresses whose markers must be applied. */
+  readonly #dirty = new Set<string>();
+  /** The contents of new clean versions, which the next scan makes live if they are revoked. */
+  #newPins: string[] = [];
+  /** The contents of the eraser's current page that no version or copy has arrived for. */
+  #erasing = new Set<string>();
+  /** False only if there is no such row. */
+  #hasUnchecked = false;
+  #hasUnerased = false;
   /** The offset of the first version not yet scanned, in memory and as last persisted. */
   #next = 0;
   #stored = 0;
@@ -121,16 +154,16 @@ export class Purges {
   }
 
   async #load(): Promise<void> {
-    const { kv } = this.#deps;
-    const name = (key: string): string => key.slice(keys.todo('').length);
-    for await (const [key] of kv.entries(keys.address('')))
-      this.#addresses.set(name(key), undefined);
-    for await (const [key, row] of kv.entries(keys.revoked('')))
-      this.#revoked.set(name(key), decode('revoked content row', revocationRow, row, 128));
-    for await (const [key] of kv.entries(keys.todo(''))) this.#unchecked.add(name(key));
+    for await (const [key, row] of this.#deps.kv.entries(keys.address(''))) {
+      const cleanFrom = row.length === 0 ? UNKNOWN : readNumber(row);
+      this.#addresses.set(nameIn(key), { cleanFrom: cleanFrom || UNKNOWN, lowestNew: UNKNOWN });
+      if (cleanFrom === 0) this.#dirty.add(nameIn(key));
+    }
+    this.#hasUnchecked = await this.#hasAny(keys.unchecked(''));
+    this.#hasUnerased = await this.#hasAny(keys.unerased(''));
     this.#next = await this.#cursor(keys.cursor);
     this.#stored = this.#next;
-    this.#hasScanned = this.isSettled;
+    this.#hasScanned = this.#isScanned;
   }
 
   async #cursor(key: string): Promise<number> {
@@ -140,46 +173,104 @@ export class Purges {
     return n > this.#deps.store.end ? 0 : n;
   }
 
-  #onAdded(version: Version, n: number): void {
-    const isNext = !this.#isScanning && this.#next === n;
-    if (isNext && !this.isRevoked(version.pin) && !this.#mayBePurged(version)) {
-      this.#next++;
-      return;
-    }
-    // Reads of this address must wait for the scan from now on.
-    if (version.isPurge === true) this.#addresses.set(version.at, undefined);
-    this.changes.emit();
+  async #has(key: string): Promise<boolean> {
+    return (await this.#deps.kv.get(key)) !== undefined;
   }
 
-  /** Whether the version is a marker, or may be covered by one. Call it in feed order. */
-  #mayBePurged({ at, id, parents, isPurge }: Version): boolean {
-    if (isPurge === true) return true;
-    if (!this.#addresses.has(at)) return false;
-    const clean = this.#addresses.get(at);
-    if (clean === undefined || !parents.includes(clean)) return true;
-    this.#addresses.set(at, id);
+  async #hasAny(prefix: string): Promise<boolean> {
+    for await (const _ of this.#deps.kv.entries(prefix)) return true;
     return false;
   }
 
-  /** Whether the state reflects every stored version. */
-  get isSettled(): boolean {
-    return !this.#isScanning && this.#next === this.#deps.store.end && this.#unchecked.size === 0;
+  #onAdded(version: Version, n: number): void {
+    const { at, pin, isPurge } = version;
+    if (pin !== null) this.#erasing.delete(pin);
+    const isNext = !this.#isScanning && this.#next === n && this.#newPins.length < BATCH_SIZE;
+    if (isNext && isPurge !== true && this.#extendsClean(version)) {
+      this.#next++;
+      if (pin === null || this.#addresses.size === 0) return;
+      this.#newPins.push(pin);
+    }
+    // Reads of this address must wait for the scan from now on.
+    if (isPurge === true) this.#marked(at);
+    this.changes.emit();
+  }
+
+  #marked(at: string): MarkedAddress {
+    return this.#addresses.getOrInsert(at, { cleanFrom: 0, lowestNew: UNKNOWN });
+  }
+
+  /** Whether the version is known to descend from all earlier markers. Call it in feed order. */
+  #extendsClean({ at, id, seq, parents }: Version): boolean {
+    const address = this.#addresses.get(at);
+    if (address === undefined) return true;
+    if (seq <= address.cleanFrom && !parents.some((parent) => parent === address.tip)) return false;
+    address.tip = id;
+    return true;
+  }
+
+  get #isScanned(): boolean {
+    return !this.#isScanning && this.#next === this.#deps.store.end && this.#newPins.length === 0;
+  }
+
+  /** Whether every purged content is erased, as far as the versions have been scanned. */
+  get isIdle(): boolean {
+    return this.#dirty.size === 0 && !this.#hasUnchecked && !this.#hasUnerased;
   }
 
   /**
-   * Applies all versions that have been stored so far.
+   * Applies all versions that have been stored so far. This takes as long as the histories are.
    * @throws DISK_FAILED.
    */
   async settle(): Promise<void> {
-    const isDone = (): boolean => this.isSettled && this.#next - this.#stored < BATCH_SIZE;
-    if (isDone()) return;
+    await this.#scan(this.#next - this.#stored >= BATCH_SIZE);
+    if (this.#dirty.size === 0 && !this.#hasUnchecked) return;
+    await this.#settling.run(async () => {
+      for (const at of [...this.#dirty]) await this.#apply(at);
+      for await (const rows of inBatches(this.#deps.kv.entries(keys.unchecked(''))))
+        await this.settleContents(rows.map(([key]) => nameIn(key)));
+      await this.#queue.run(async () => {
+        this.#hasUnchecked = await this.#hasAny(keys.unchecked(''));
+      });
+    });
+  }
+
+  /** Like `settle`, but only as far as these contents depend on it. */
+  async settleContents(pins: readonly string[]): Promise<void> {
+    await this.#scan();
+    if (this.#dirty.size === 0 && !this.#hasUnchecked) return;
+    for (let from = 0; from < pins.length;) {
+      const awaited = await this.#queue.run(() => this.#check(pins.slice(from, from + BATCH_SIZE)));
+      for (const at of awaited) await this.#apply(at);
+      if (awaited.size === 0) from += BATCH_SIZE;
+    }
+  }
+
+  /** It writes only if it finds work or is told to, because a read must not need a writable disk. */
+  async #scan(mustSave = false): Promise<void> {
+    if (this.#isScanned && !mustSave) return;
     await this.#queue.run(async () => {
-      if (isDone()) return;
+      const { kv, store, nextTurn } = this.#deps;
+      const { end } = store;
       this.#isScanning = true;
       try {
-        await this.#scan();
-        const pins = [...this.#unchecked];
-        while (pins.length > 0) await this.#check(pins.splice(0, BATCH_SIZE));
+        do {
+          const [versions, next] = await this.#feed(this.#next, end);
+          const pins = [...this.#newPins, ...versions.flatMap(([{ pin }]) => pin ?? [])];
+          const dirty = new Set(versions.flatMap(([one]) => (this.#note(one) ? one.at : [])));
+          const isRevoked = await Promise.all(pins.map((pin) => this.isRevoked(pin)));
+          const ops = [
+            ...this.#recheck(pins.filter((_, i) => isRevoked[i])),
+            ...dirty.values().map((at) => put(keys.address(at), encode(0))),
+          ];
+          if (ops.length > 0 || mustSave) {
+            await kv.batch([...ops, put(keys.cursor, encode(next))]);
+            this.#stored = next;
+          }
+          this.#newPins = [];
+          this.#next = next;
+          if (next < end) await nextTurn();
+        } while (this.#next < end);
         this.#hasScanned = true;
       } finally {
         this.#isScanning = false;
@@ -187,151 +278,191 @@ export class Purges {
     });
   }
 
-  async #scan(): Promise<void> {
-    const { kv, store } = this.#deps;
-    const { end } = store;
-    const addresses = new Set<string>();
-    const pins = new Set<string>();
-    for await (const [version] of this.#feed(this.#next, end)) {
-      if (this.#mayBePurged(version)) addresses.add(version.at);
-      if (version.pin !== null && this.isRevoked(version.pin)) pins.add(version.pin);
-    }
-    for (const at of addresses) await this.#applyMarkers(at, end);
-    const todo = [...pins].map((pin) => put(keys.todo(pin)));
-    await kv.batch([...todo, put(keys.cursor, encode(end))]);
-    for (const pin of pins) this.#unchecked.add(pin);
-    this.#next = end;
-    this.#stored = end;
+  /** Returns the next batch of versions with their offsets, and the offset after it. */
+  async #feed(from: number, end: number) {
+    const limit = Math.min(BATCH_SIZE, end - from);
+    const batch = limit === 0 ? [] : await readBatch(this.#deps.store, from, limit);
+    const next = Math.min(end, from + Math.max(1, batch.length));
+    return [batch.map((version, i) => [version, from + i] as const), next] as const;
   }
 
-  /** Yields versions with their offsets, and skips corrupt ones. */
-  async *#feed(from: number, end: number): AsyncGenerator<readonly [Version, number]> {
-    const { store, nextTurn } = this.#deps;
-    for (let n = from; n < end;) {
-      const batch = await readBatch(store, n, Math.min(BATCH_SIZE, end - n));
-      for (const [i, version] of batch.entries()) yield [version, n + i];
-      n += Math.max(1, batch.length);
-      if (n < end) await nextTurn();
-    }
+  /** @returns whether the version is a marker, or may be covered by one. */
+  #note(version: Version): boolean {
+    const { at, seq, isPurge } = version;
+    if (isPurge === true) this.#marked(at);
+    const isChild = this.#extendsClean(version);
+    if (isChild && isPurge !== true) return false;
+    const address = this.#marked(at);
+    if (isPurge === true && !isChild) address.tip = undefined;
+    address.cleanFrom = isPurge === true ? UNKNOWN : Math.max(address.cleanFrom, seq + 1);
+    address.lowestNew = Math.min(address.lowestNew, isPurge === true ? 0 : seq);
+    this.#dirty.add(at);
+    this.changes.emit();
+    return true;
   }
 
-  /** Marks the purged versions of an address, among those below the offset `end`. */
-  async #applyMarkers(at: string, end: number): Promise<void> {
-    const { kv, nextTurn } = this.#deps;
-    this.#addresses.set(at, undefined);
-    const history = await this.#history(at, end);
-    let clean = history;
-    await kv.put(keys.address(at), EMPTY);
-    for (const { marker, purged, later } of coverageOf(history)) {
-      if (later !== undefined) clean = clean.filter(({ id }) => later.has(id));
-      for (let from = 0; from < purged.length; from += BATCH_SIZE) {
-        const ops: KeyValueOp[] = [];
-        const pins: string[] = [];
-        for (const { id, pin } of purged.slice(from, from + BATCH_SIZE)) {
-          if (pin === null || (await kv.get(keys.version(id))) !== undefined) continue;
-          ops.push(put(keys.version(id), encode(marker.n)), put(keys.todo(pin)));
-          pins.push(pin);
-        }
-        // Add the pins before the write. If it throws after reaching the disk, a retry skips these
-        // versions, and their pins would go unchecked.
-        for (const pin of pins) this.#unchecked.add(pin);
-        if (ops.length > 0) await kv.batch(ops);
-      }
-      await nextTurn();
-    }
-    this.#addresses.set(at, clean.at(-1)?.id);
+  /** Returns the rows that queue contents for a check. Write them in the same turn of the queue. */
+  #recheck(pins: readonly string[]): readonly KeyValueOp[] {
+    if (pins.length === 0) return [];
+    this.#hasUnchecked = true;
+    this.changes.emit();
+    return pins.map((pin) => put(keys.unchecked(pin)));
   }
 
-  /** Returns the versions of an address below the offset `end`, in ascending rank. */
-  async #history(at: string, end: number): Promise<readonly StoredInput[]> {
-    const history: StoredInput[] = [];
-    for await (const n of this.#deps.store.offsetsOf(at)) {
-      const version = n < end ? await this.#versionAt(n) : undefined;
-      if (version === undefined) continue;
-      const { id, seq, parents, pin, timeMs, isPurge, request } = version;
-      history.push({ id, seq, parents, pin, timeMs, n, request, ...(isPurge && { isPurge }) });
-    }
-    return history;
+  /** Marks the purged versions of an address, among all that have been stored so far. */
+  async #apply(at: string): Promise<void> {
+    await this.#scan();
+    if (!this.#dirty.has(at)) return;
+    await this.#applying.run(at, async () => this.#dirty.has(at) && this.#applyMarkers(at, []));
   }
 
-  /** Returns undefined if the version is corrupt. */
-  #versionAt(n: number): Promise<Version | undefined> {
-    return this.#deps.store.at(n).catch((thrown: unknown) => {
-      if (!isCorruption(thrown)) throw thrown;
-      return undefined;
+  /** @returns the markers from which none of the `heads` descends. */
+  async #applyMarkers(at: string, heads: readonly Version[]): Promise<readonly Version[]> {
+    const address = this.#marked(at);
+    const end = await this.#queue.run(async () => {
+      address.lowestNew = UNKNOWN;
+      return this.#next;
+    });
+    const history = new StoredHistory(this.#deps, at, end);
+    const references = (pin: string) => this.#references(pin);
+    const purged: (readonly [Version, marker: StoredVersion])[] = [];
+    await history.clearNotes();
+    await this.#queue.run(() => this.#indexReferences());
+    const { markers, cleanFrom } = await applyMarkers<StoredVersion>({
+      descending: () => history.descending(),
+      ascending: (fromSeq) => history.ascending(fromSeq),
+      seqOf: (id) => history.seqOf(id),
+      concurrent: history.concurrent,
+      isCovered: () => false,
+      async *withContent(pin) {
+        for await (const one of references(pin)) if (one.at === at && one.n < end) yield one;
+      },
+      purge: async (version, marker) => {
+        if (purged.push([version, marker]) === BATCH_SIZE) await this.#mark(purged.splice(0));
+      },
+    });
+    await this.#mark(purged);
+    const masks = await Promise.all(heads.map(({ id }) => history.concurrent.get(id)));
+    await history.clearNotes();
+    await this.#queue.run(async () => {
+      // The versions that have arrived in the meantime may need another pass.
+      if (address.lowestNew <= cleanFrom) return;
+      await this.#deps.kv.put(keys.address(at), encode(Math.max(1, cleanFrom)));
+      address.cleanFrom = cleanFrom;
+      this.#dirty.delete(at);
+    });
+    // A marker that outranks the heads has only just arrived, so it is concurrent with the write.
+    return markers.filter(
+      (marker, i) =>
+        heads.some((head) => byRank(head, marker) < 0) &&
+        heads.every((head, j) => byRank(head, marker) > 0 || (masks[j] ?? 0) & (1 << i)),
+    );
+  }
+
+  #mark(purged: readonly (readonly [Version, marker: { readonly n: number }])[]): Promise<void> {
+    return this.#queue.run(async () => {
+      const isMarked = await Promise.all(purged.map(([{ id }]) => this.#has(keys.version(id))));
+      const fresh = purged.filter((_, i) => !isMarked[i]);
+      if (fresh.length === 0) return;
+      await this.#deps.kv.batch([
+        ...fresh.map(([{ id }, { n }]) => put(keys.version(id), encode(n))),
+        ...this.#recheck([...new Set(fresh.flatMap(([{ pin }]) => pin ?? []))]),
+      ]);
     });
   }
 
-  /** Revokes each content whose versions are all purged, and makes the others live. */
-  async #check(pins: readonly string[]): Promise<void> {
+  /**
+   * Revokes each content whose versions are all purged, and makes the others live.
+   * @returns the addresses whose markers must be applied before the rest can be decided.
+   */
+  async #check(pins: readonly string[]): Promise<ReadonlySet<string>> {
     await this.#indexReferences();
-    const results = await Promise.all(
-      pins.map(async (pin) => ({ pin, revocation: await this.#revocationOf(pin) })),
-    );
-    const rows = results.flatMap(({ pin, revocation }): KeyValueOp[] =>
-      revocation === undefined
-        ? [keys.revoked(pin), keys.todo(pin)].map((key) => ({ type: 'del', key }))
-        : [put(keys.revoked(pin), encode(revocation)), put(keys.todo(pin))],
-    );
-    await this.#deps.kv.batch(rows);
-    for (const { pin, revocation } of results) {
-      if (revocation === undefined) {
-        this.#revoked.delete(pin);
-        this.#unerased.delete(pin);
-      } else {
-        this.#revoked.set(pin, revocation);
-        this.#unerased.set(pin, { pin, isLarge: revocation.isLarge });
+    const awaited = new Set<string>();
+    /** The time of each marker, by its offset. */
+    const times = new Map<number, Promise<number>>();
+    const timeOf = async (n: number) => (await versionAt(this.#deps.store, n))?.timeMs ?? 0;
+    const rowsOf = async (pin: string): Promise<readonly KeyValueOp[]> => {
+      const [before, isQueued] = await Promise.all([
+        this.#revocation(pin),
+        this.#has(keys.unchecked(pin)),
+      ]);
+      if (before !== undefined && !isQueued) return [];
+      let revocation: Revocation | undefined;
+      for await (const { at, id, seq, n, size, timeMs } of this.#references(pin)) {
+        const row = await this.#deps.kv.get(keys.version(id));
+        if (row === undefined) {
+          const address = this.#addresses.get(at);
+          if (address && (n >= this.#next || (this.#dirty.has(at) && !isClean(address, id, seq)))) {
+            awaited.add(at);
+            return [];
+          }
+          revocation = undefined;
+          break;
+        }
+        const markedMs = await times.getOrInsertComputed(readNumber(row), timeOf);
+        revocation = {
+          n,
+          timeMs: Math.max(timeMs, markedMs, (revocation ?? before)?.timeMs ?? 0),
+          isLarge: size > LIMITS.contentBytes || revocation?.isLarge === true,
+        };
       }
-      this.#unchecked.delete(pin);
-    }
+      const done = isQueued ? [del(keys.unchecked(pin))] : [];
+      if (revocation !== undefined)
+        return [...done, put(keys.revoked(pin), encode(revocation)), this.#erase(pin)];
+      this.#erasing.delete(pin);
+      return before ? [...done, del(keys.revoked(pin)), del(keys.unerased(pin))] : done;
+    };
+    const rows = (await Promise.all(pins.map(rowsOf))).flat();
+    if (rows.length > 0) await this.#deps.kv.batch(rows);
+    return awaited;
   }
 
-  /** Returns undefined if the content is live. */
-  async #revocationOf(pin: string): Promise<Revocation | undefined> {
-    let revocation: Revocation | undefined;
-    for await (const [version, n] of this.#references(pin)) {
-      const row = await this.#deps.kv.get(keys.version(version.id));
-      if (row === undefined) return undefined;
-      const marker = await this.#versionAt(readNumber(row));
-      const timeMs = Math.max(version.timeMs, marker?.timeMs ?? 0, revocation?.timeMs ?? 0);
-      const isLarge = version.size > LIMITS.contentBytes || revocation?.isLarge === true;
-      revocation = { n, timeMs, isLarge };
-    }
-    if (revocation) revocation.timeMs = Math.max(revocation.timeMs, this.revokedAt(pin) ?? 0);
-    return revocation;
+  /** Returns the row that queues a content for erasure. Write it in the same turn of the queue. */
+  #erase(pin: string): KeyValueOp {
+    this.#hasUnerased = true;
+    this.changes.emit();
+    return put(keys.unerased(pin));
+  }
+
+  async #revocation(pin: string): Promise<Revocation | undefined> {
+    const row = this.#addresses.size === 0 ? undefined : await this.#deps.kv.get(keys.revoked(pin));
+    return row && decode('revoked content row', revocationRow, row, 128);
   }
 
   async #indexReferences(): Promise<void> {
     const { kv, store } = this.#deps;
     const { end } = store;
-    const from = await this.#cursor(keys.indexCursor);
-    if (from === end) return;
-    const ops: KeyValueOp[] = [];
-    const write = (next: number) =>
-      kv.batch([...ops.splice(0), put(keys.indexCursor, encode(next))]);
-    for await (const [{ pin }, n] of this.#feed(from, end)) {
-      if (pin !== null) ops.push(put(keys.references(pin) + padded(n)));
-      if (ops.length === BATCH_SIZE) await write(n + 1);
+    for (let from = await this.#cursor(keys.indexCursor); from < end;) {
+      const [versions, next] = await this.#feed(from, end);
+      const ops = versions.flatMap(([{ pin }, n]) =>
+        pin === null ? [] : put(keys.references(pin) + padded(n)),
+      );
+      await kv.batch([...ops, put(keys.indexCursor, encode(next))]);
+      from = next;
     }
-    await write(end);
   }
 
-  async *#references(pin: string): AsyncGenerator<readonly [Version, number]> {
+  async *#references(pin: string): AsyncGenerator<StoredVersion> {
     const prefix = keys.references(pin);
     for await (const [key] of this.#deps.kv.entries(prefix)) {
-      const n = Number(key.slice(prefix.length));
-      const version = await this.#versionAt(n);
-      if (version?.pin === pin) yield [version, n];
+      const version = await versionAt(this.#deps.store, Number(key.slice(prefix.length)));
+      if (version?.pin === pin) yield version;
     }
   }
 
   /** Returns the marker that purged a version, or undefined if it is not purged. */
-  async markerOf({ at, id }: Pick<Version, 'at' | 'id'>): Promise<Version | undefined> {
-    if (this.#hasScanned && !this.#addresses.has(at)) return undefined;
-    // `settle` may also store its cursor, and a read must not need a writable disk.
-    if (!this.isSettled) await this.settle();
-    const row = await this.#deps.kv.get(keys.version(id));
-    return row === undefined ? undefined : this.#deps.store.at(readNumber(row));
+  async markerOf(
+    version: Pick<Version, 'at' | 'id'> & { readonly seq?: number; readonly pin?: string | null },
+  ): Promise<Version | undefined> {
+    const { kv, store } = this.#deps;
+    const { at, id, seq, pin } = version;
+    if (pin === null || (this.#hasScanned && !this.#addresses.has(at))) return undefined;
+    await this.#scan();
+    const address = this.#addresses.get(at);
+    if (address === undefined || isClean(address, id, seq)) return undefined;
+    if (this.#dirty.has(at) && !(await this.#has(keys.version(id)))) await this.#apply(at);
+    const row = await kv.get(keys.version(id));
+    return row === undefined ? undefined : store.at(readNumber(row));
   }
 
   /**
@@ -340,91 +471,100 @@ export class Purges {
    * a head, and the marker may be an ancestor of the other.
    */
   async markersMissedBy(at: string, heads: readonly Version[]): Promise<readonly Version[]> {
-    const { store } = this.#deps;
-    const clean = this.#addresses.get(at);
-    if (!this.#addresses.has(at) || heads.some(({ id }) => id === clean)) return [];
-    const missed: Version[] = [];
-    for (const { marker, later } of coverageOf(await this.#history(at, store.end))) {
-      if (later === undefined) break;
-      // A marker that outranks the heads has only just arrived, so it is concurrent with the write.
-      const isOlder = heads.some((head) => byRank(head, marker) < 0);
-      if (isOlder && !heads.some(({ id }) => later.has(id))) missed.push(await store.at(marker.n));
-    }
-    return missed;
+    if (!this.#addresses.has(at)) return [];
+    await this.#scan();
+    if (heads.some(({ id, seq }) => isClean(this.#marked(at), id, seq))) return [];
+    return this.#applying.run(at, () => this.#applyMarkers(at, heads));
   }
 
   /** If a content is revoked, returns one of its versions and that version's marker. */
   async purgedContent(pin: string): Promise<Purged | undefined> {
-    if (this.#hasScanned && !this.isRevoked(pin)) return undefined;
-    // A new version may have made the content live again.
-    if (!this.isSettled) await this.settle();
-    const revocation = this.#revoked.get(pin);
-    if (revocation === undefined) return undefined;
-    const version = await this.#deps.store.at(revocation.n);
-    const marker = await this.markerOf(version);
+    if (this.#hasScanned && this.#addresses.size === 0) return undefined;
+    await this.settleContents([pin]);
+    const revocation = await this.#revocation(pin);
+    const version = revocation && (await versionAt(this.#deps.store, revocation.n));
+    const marker = version && (await this.markerOf(version));
     return marker && { version, marker };
   }
 
   async summary(at: string): Promise<PurgeSummary> {
-    const { kv, store } = this.#deps;
-    const { end } = store;
-    await this.settle();
-    const history = await this.#history(at, end);
-    const pins = new Set<string>();
-    // The copies of a retried write count once, as in the history.
-    const writes = new Set<string>();
-    let remaining = 0;
-    for (const { id, pin, request } of history) {
-      if (pin === null) continue;
-      if ((await kv.get(keys.version(id))) === undefined) remaining++;
-      else {
-        writes.add(`${request ?? id} ${pin}`);
-        pins.add(pin);
-      }
+    const { store } = this.#deps;
+    const newest: Pick<Version, 'id' | 'seq' | 'pin' | 'request' | 'isPurge'>[] = [];
+    const history = new StoredHistory(this.#deps, at, store.end);
+    for await (const { id, seq, pin, request, isPurge } of history.descending()) {
+      newest.push({ id, seq, pin, ...(request && { request }), ...(isPurge && { isPurge }) });
+      if (newest.length > MAX_SUMMARIZED) break;
     }
+    const isTruncated = newest.splice(MAX_SUMMARIZED).length > 0;
+    const marker = newest.find(({ isPurge }) => isPurge);
+    // Applying the markers to a long history can take minutes.
+    if (!isTruncated) await this.#apply(at);
+    const written = newest.filter(({ pin }) => pin !== null);
+    const isPurged = await Promise.all(
+      written.map(({ id, seq }) =>
+        isTruncated ? seq < (marker?.seq ?? 0) : this.#has(keys.version(id)),
+      ),
+    );
+    const purged = written.filter((_, i) => isPurged[i]);
+    const pins = new Set(purged.flatMap(({ pin }) => pin ?? []));
+    if (!isTruncated) await this.settleContents([...pins]);
+    const latest = await store.latest(parseSeries(at));
+    const endsWithMarker = latest?.id === marker?.id && latest?.open === 1;
     return {
-      marker: history.findLast(({ isPurge }) => isPurge),
-      purged: writes.size,
-      remaining,
+      marker,
+      // The copies of a retried write count once, as in the history.
+      purged: new Set(purged.map(({ id, pin, request }) => `${request ?? id} ${pin}`)).size,
+      hasRemaining: purged.length < written.length || (isTruncated && !endsWithMarker),
       pins,
+      isTruncated,
     };
   }
 
   /** Returns up to `limit` addresses that have a content in a version that is not purged. */
   async addressesWith(pin: string, limit: number): Promise<readonly string[]> {
-    await this.settle();
     await this.#queue.run(() => this.#indexReferences());
     const found = new Set<string>();
-    for await (const [{ at, id }] of this.#references(pin)) {
-      if (!found.has(at) && (await this.#deps.kv.get(keys.version(id))) === undefined)
-        found.add(at);
+    for await (const version of this.#references(pin)) {
+      if (!found.has(version.at) && (await this.markerOf(version)) === undefined)
+        found.add(version.at);
       if (found.size === limit) break;
     }
     return [...found];
   }
 
-  isRevoked(pin: string | null): boolean {
-    return pin !== null && this.#revoked.has(pin);
+  /** Whether the stored markers of an address have been applied. */
+  hasApplied(at: string): boolean {
+    return this.#next === this.#deps.store.end && !this.#dirty.has(at);
+  }
+
+  async isRevoked(pin: string | null): Promise<boolean> {
+    return pin !== null && (await this.#revocation(pin)) !== undefined;
   }
 
   /** Whether a content is revoked, and this host has no copy of it. */
-  isErased(pin: string): boolean {
-    return this.isRevoked(pin) && !this.#unerased.has(pin) && !this.#unchecked.has(pin);
+  async isErased(pin: string): Promise<boolean> {
+    // In the order in which a content passes through these rows.
+    if (!(await this.isRevoked(pin)) || (await this.#has(keys.unchecked(pin)))) return false;
+    return !(await this.#has(keys.unerased(pin)));
   }
 
   /**
    * If a content is revoked, returns a Unix time in ms. Requests to keep the content that were
    * signed until then are void.
    */
-  revokedAt(pin: string): number | undefined {
-    return this.#revoked.get(pin)?.timeMs;
+  async revokedAt(pin: string): Promise<number | undefined> {
+    return (await this.#revocation(pin))?.timeMs;
   }
 
   /** Raises the result of `revokedAt`. A member chose the time, and a later one must still exist. */
-  voidRequestsUntil(pin: string, timeMs: number): void {
-    const revocation = this.#revoked.get(pin);
-    if (revocation === undefined) return;
-    revocation.timeMs = Math.max(revocation.timeMs, Math.min(timeMs, LAST_INSTANT_MS));
+  async voidRequestsUntil(pin: string, untilMs: number): Promise<void> {
+    if (untilMs === 0) return;
+    await this.#queue.run(async () => {
+      const revocation = await this.#revocation(pin);
+      const timeMs = Math.min(untilMs, LAST_INSTANT_MS);
+      if (revocation === undefined || revocation.timeMs >= timeMs) return;
+      await this.#deps.kv.put(keys.revoked(pin), encode({ ...revocation, timeMs }));
+    });
   }
 
   /**
@@ -433,27 +573,45 @@ export class Purges {
    */
   expectCopy(pin: string): Promise<void> {
     return this.#queue.run(async () => {
-      const revocation = this.#revoked.get(pin);
-      if (revocation === undefined) return;
-      this.#unerased.set(pin, { pin, isLarge: revocation.isLarge });
-      await this.#deps.kv.put(keys.todo(pin), EMPTY);
+      this.#erasing.delete(pin);
+      if (await this.isRevoked(pin)) await this.#deps.kv.batch([this.#erase(pin)]);
     });
   }
 
-  /** The revoked contents of which this host may have a copy. */
-  get unerased(): readonly Revoked[] {
-    return [...this.#unerased.values()];
+  /** Yields the revoked contents of which this host may have a copy, in pages, for one eraser. */
+  async *unerased(): AsyncGenerator<readonly Revoked[]> {
+    if (!this.#hasUnerased) return;
+    for await (const rows of inBatches(this.#deps.kv.entries(keys.unerased('')), ERASURE_PAGE)) {
+      const pins = rows.splice(0).map(([key]) => nameIn(key));
+      // A version that arrives from now on removes its content. An earlier one is applied first.
+      this.#erasing = new Set(pins);
+      await this.settleContents(pins);
+      const page: Revoked[] = [];
+      for (const pin of pins) {
+        const revocation = await this.#revocation(pin);
+        if (revocation !== undefined) page.push({ pin, isLarge: revocation.isLarge });
+      }
+      yield page;
+    }
+    this.#erasing = new Set();
+    await this.#queue.run(async () => {
+      this.#hasUnerased = await this.#hasAny(keys.unerased(''));
+    });
+  }
+
+  /** Whether a content of the current page of `unerased` is still certain to be revoked. */
+  mayErase(pin: string): boolean {
+    return this.#erasing.has(pin);
   }
 
   /**
-   * @param contents from `unerased`.
+   * @param contents from the current page of `unerased`.
    * @throws DISK_FAILED.
    */
   markErased(contents: readonly Revoked[]): Promise<void> {
     return this.#queue.run(async () => {
-      const done = contents.filter((one) => this.#unerased.get(one.pin) === one);
-      await this.#deps.kv.batch(done.map(({ pin }) => ({ type: 'del', key: keys.todo(pin) })));
-      for (const { pin } of done) this.#unerased.delete(pin);
+      const done = contents.filter(({ pin }) => this.mayErase(pin));
+      await this.#deps.kv.batch(done.map(({ pin }) => del(keys.unerased(pin))));
     });
   }
 }

@@ -163,7 +163,7 @@ export class ContentStore {
    * Set after a failed write, which may still have reached the disk. The state must then be reloaded.
    */
   #needsReload = false;
-  #isRefused: (pin: string) => boolean = () => false;
+  #isRefused: (pin: string) => Promise<boolean> = async () => false;
 
   private constructor(kv: KeyValue, options: ContentStoreOptions, state: ContentState) {
     this.#kv = kv;
@@ -189,11 +189,11 @@ export class ContentStore {
   }
 
   /** Sets which contents are refused, unless they come with a new version. */
-  refuse(isRefused: (pin: string) => boolean): void {
+  refuse(isRefused: (pin: string) => Promise<boolean>): void {
     this.#isRefused = isRefused;
   }
 
-  refuses(pin: string): boolean {
+  refuses(pin: string): Promise<boolean> {
     return this.#isRefused(pin);
   }
 
@@ -284,7 +284,8 @@ export class ContentStore {
       for (const bytes of contents) {
         const pin = contentPin(bytes);
         const by = authors.get(pin);
-        if (by === undefined || bytes.length > LIMITS.contentBytes || this.refuses(pin)) continue;
+        if (by === undefined || bytes.length > LIMITS.contentBytes) continue;
+        if (await this.refuses(pin)) continue;
         const refusal = use && this.#options.reserve?.take(use, chargeOf(bytes));
         const outcome = refusal ? 'over quota' : await batch.addContent(pin, bytes, by);
         if (outcome !== 'known') result[outcome === 'added' ? 'added' : 'overQuota'].push(pin);

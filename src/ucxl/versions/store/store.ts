@@ -412,7 +412,7 @@ export class VersionStore {
   ): Promise<boolean> {
     const { pin, author } = version;
     if (pin === null || state === 'early' || state === 'refused') return false;
-    if (state === 'known' && this.#deps.contents.refuses(pin)) return true;
+    if (state === 'known' && (await this.#deps.contents.refuses(pin))) return true;
     // A replay must not restore a pruned content, or its sender could fill any author's quota.
     if (state === 'known' && ((await batch.isPruned(pin)) || !this.#isAuthorized(version)))
       return true;

@@ -28,7 +28,7 @@ import { MAX_WANTS } from './wire.ts';
 export interface ContentFetcherDeps extends SyncDeps {
   readonly contents: ContentStore;
   readonly wantList: WantList;
-  readonly purges?: Pick<Purges, 'settle'>;
+  readonly purges?: Pick<Purges, 'settleContents'>;
   readonly reserve?: Pick<DiskReserve, 'refusal'> | undefined;
 }
 
@@ -198,9 +198,9 @@ export class SmallContentFetcher {
   async #stillMissing(wants: readonly Want[]): Promise<readonly Want[]> {
     const { contents, purges } = this.#deps;
     // The versions that just arrived may have purged a content, or made it live again.
-    if (purges !== undefined) await purges.settle();
+    if (purges !== undefined) await purges.settleContents(wants.map(({ pin }) => pin));
     const isResolved = async ({ pin }: Want): Promise<boolean> =>
-      contents.refuses(pin) ||
+      (await contents.refuses(pin)) ||
       (await contents.has(pin)) ||
       (await contents.tombstone(pin)) !== undefined;
     const resolved = await Promise.all(wants.map(isResolved));
