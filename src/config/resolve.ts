@@ -78,6 +78,7 @@ const CHILD_VARIABLES: ReadonlySet<string> = new Set(
     'SENDER',
     'SENDER_ID',
     'TERM',
+    'LOCK_TOKEN',
     'AUDIENCE',
   ].map((name) => `BZZZ_${name}`),
 );

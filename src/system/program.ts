@@ -21,7 +21,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { checkRunnable, type Exit, reportedExit, reportingCommand } from './exit-status.ts';
 import { hasProc } from './platform.ts';
-import { Watchdog } from './watchdog.ts';
+import { type Deadlines, Watchdog } from './watchdog.ts';
 
 /** Where output goes: this process's own stream, `/dev/null`, a file descriptor or a callback. */
 type Output = 'inherit' | 'ignore' | number | ((chunk: Buffer) => void);
@@ -49,6 +49,8 @@ interface ProgramOptions {
   readonly direct?: boolean;
   /** Fail without `/proc`, instead of running the program with weaker guarantees. */
   readonly requiresProc?: boolean;
+  /** When the watchdog ends the program, unless `setDeadlines` postpones it. Set `requiresProc` too. */
+  readonly deadlines?: Deadlines;
 }
 
 /** The environment variable by which the watchdog recognizes orphaned descendants. */
@@ -112,6 +114,8 @@ export class Program {
       graceMs,
       usesProc,
     );
+    // Set them first, because this process may be paused right after the spawn.
+    if (options.deadlines) watchdog.setDeadlines(options.deadlines);
     const pipes = new Pipes(watchdog, usesProc);
     try {
       const child = spawn(command, words, {
@@ -192,6 +196,10 @@ export class Program {
    */
   async stop(): Promise<void> {
     await Promise.all([this.#watchdog.terminate(), this.exited]);
+  }
+
+  setDeadlines(deadlines: Deadlines): void {
+    this.#watchdog.setDeadlines(deadlines);
   }
 
   /** Kills the program and its descendants. */

@@ -1,9 +1,10 @@
 /**
- * A watchdog for a child process. It is a small shell process that does two things that Node
+ * A watchdog for a child process. It is a small shell process that does three things that Node
  * cannot:
  *
  * - It outlives this process, even after SIGKILL. If its standard input closes without a `release`
  *   command, it terminates the program and the program's descendants.
+ * - It ends the program at a deadline, even if this process is paused.
  * - It creates real pipes. Node's "pipes" are sockets, which a program cannot reopen as
  *   `/dev/stdin` or `/dev/stderr`. This process opens the watchdog's pipes through `/proc`.
  *
@@ -14,6 +15,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { constants, openSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { uptime } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
 import { BzzzError } from '../base/errors.ts';
 
@@ -27,10 +29,13 @@ import { BzzzError } from '../base/errors.ts';
  * Descriptors 4, 5 and 6 are the pipes for the program's stdin, stdout and stderr. Descriptor 7
  * keeps the stdin pipe open until Node reports that it has written all input. Otherwise, if the
  * Node process died, the program would mistake truncated input for complete input.
+ *
+ * Deadlines are in hundredths of a second of `/proc/uptime`. A subshell waits for them, and each new
+ * pair replaces it. Its sleeps are short, because they outlive it, and ignore a suspension.
  */
 const SCRIPT = `
 trap '' HUP INT PIPE QUIT TERM
-marker=$1 grace=$2 proc=$3 pids=
+marker=$1 grace=$2 proc=$3 pids= timer=
 
 related() {
   if [ -n "$proc" ]; then
@@ -77,14 +82,36 @@ terminate() {
   force
 }
 
+doze() {
+  while read -r up rest </proc/uptime; do
+    left=$(($1 - \${up%.*} * 100 - 1\${up#*.} + 100))
+    [ "$left" -gt 0 ] || return
+    if [ "$left" -ge 100 ]; then sleep 1; else sleep "0.$((left / 10))$((left % 10))"; fi
+  done
+}
+
+expire() {
+  doze "$1"
+  ! collect || { kill -TERM $pids; kill -CONT $pids; }
+  doze "$2"
+  # Stay alive, or \`disarm\` could signal another process with this ID.
+  while kill -0 "$self"; do force; sleep 1; done
+}
+
+disarm() {
+  [ -z "$timer" ] || { kill -KILL "$timer"; wait "$timer"; }
+}
+
 serve() {
   self=$$
   [ -z "$proc" ] || read -r self rest </proc/self/stat || return
   echo "$self"
-  while read -r command pid; do
+  trap disarm EXIT
+  while read -r command value; do
     case $command in
-      watch) pids=$pid ;;
+      watch) pids=$value ;;
       fed) exec 7>&- ;;
+      expire) disarm; { exec 3<&- 4<&- 5<&- 6<&- 7>&-; expire $value; } & timer=$! ;;
       kill) force; return ;;
       release) return ;;
     esac
@@ -103,6 +130,15 @@ exec 3<&0
 const FIRST_PIPE = 4;
 
 type Shell = ChildProcessByStdio<Writable, Readable, null>;
+
+/** The time since this machine booted, including suspensions. The watchdog has the same clock. */
+export const uptimeMs = (): number => uptime() * 1_000;
+
+/** The times of SIGTERM and SIGKILL, by {@link uptimeMs}. */
+export interface Deadlines {
+  readonly stopAt: number;
+  readonly killAt: number;
+}
 
 /** Supervises one program, without keeping this process alive. */
 export class Watchdog {
@@ -169,6 +205,11 @@ export class Watchdog {
   /** Reports the program's process id, or undefined if it failed to start. */
   watch(pid: number | undefined): void {
     this.#send(`watch ${pid ?? ''}`);
+  }
+
+  /** Replaces the deadlines of the program and its descendants. It requires `/proc`. */
+  setDeadlines({ stopAt, killAt }: Deadlines): void {
+    this.#send(`expire ${Math.floor(stopAt / 10)} ${Math.floor(killAt / 10)}`);
   }
 
   /** Reports that all input has been written, so that the program may see end-of-file. */

@@ -177,13 +177,17 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     ...{ address: '', requestId: keyId, key: name, keyId, suite, publicKey },
     ...{ signature: '00', messageHash: keyId, verified: true, record: '00' },
   };
-  const lease = { address: 'ucxl://a:b@c:d/x', token: 1, ttlMs: 5_000, waitedMs: 0 };
+  const lease = { address: 'ucxl://a:b@c:d/x', token: 7, ttlMs: 5_000, waitedMs: 0 };
+  const onLock = async <T>(action: Parameters<FakeNode['beforeLock']>[0], result: T) => {
+    await fake.beforeLock(action);
+    return result;
+  };
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
-    'POST /v1/locks/acquire': () => lease,
-    'POST /v1/locks/renew': () => lease,
-    'POST /v1/locks/release': () => ({ address: lease.address, released: true }),
+    'POST /v1/locks/acquire': ({ body: { ttlMs } }) => onLock('acquire', { ...lease, ttlMs }),
+    'POST /v1/locks/renew': () => onLock('renew', lease),
+    'POST /v1/locks/release': () => onLock('release', { address: lease.address, released: true }),
     'GET /v1/roster/loss': () => ({}),
     'GET /v1/records/unreadable': () => ({ count: 0, files: [], complete: true }),
     'GET /v1/results': () => result,

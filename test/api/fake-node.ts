@@ -356,6 +356,8 @@ export interface FakeNode extends AddressServices, FakeParty {
   leader(): LeaderResponse;
   lease(): ResultOf<'GET /v1/leader/lease'>['lease'];
   reportProgram(report: ProgramReport): void;
+  /** Called before each request for a lock succeeds. */
+  beforeLock(action: 'acquire' | 'renew' | 'release'): unknown;
   terms(): readonly TermView[];
   transferLeadership(to?: string): Promise<ResultOf<'POST /v1/leader/transfer'>>;
   stepDown(): Promise<{ term: number }>;
@@ -505,6 +507,7 @@ export function fakeNode(): FakeNode {
     leader: () => LEADER,
     lease: () => null,
     reportProgram: () => undefined,
+    beforeLock: () => undefined,
     terms: () => TERMS,
     transferLeadership: async (to) => note('transferLeadership', [to], { peerId: PEER_B, term: 8 }),
     stepDown: async () => note('stepDown', [], { term: 7 }),

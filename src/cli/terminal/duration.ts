@@ -16,3 +16,15 @@ export function durationMs(option: string, text: string): number {
     hint: 'specify a duration such as 1h, 5m, 30s or 250ms',
   });
 }
+
+/**
+ * Parses `--ttl` for a value or a lock.
+ * @throws BAD_USAGE.
+ */
+export function ttlOption(text: string): number {
+  const ms = durationMs('--ttl', text);
+  if (ms >= 1_000 && ms <= 30 * 86_400_000) return ms;
+  throw new BzzzError('BAD_USAGE', `--ttl ${text} is out of range`, {
+    hint: 'specify a duration between 1s and 30d',
+  });
+}

@@ -108,7 +108,9 @@ export function loginFailover(login: Login, selected: readonly string[]): Failov
       policy.check(method, path, call.json);
       const kind = policy.kindOf(method, path, call.json);
       const daemonMs = Number(fieldsOf(call.json).timeoutMs ?? call.query?.timeoutMs) || undefined;
-      await prepare(request, Date.now() + (daemonMs ?? 0));
+      // An update of the hosts can wait for a hung host, and a lock would expire meanwhile.
+      if (request.path === '/v1/locks/renew') await login.loginKey();
+      else await prepare(request, Date.now() + (daemonMs ?? 0));
       // The timeout of a transfer restarts with its progress, and so with each host.
       const isTransfer = call.onProgress !== undefined;
       let since: number | undefined;

@@ -35,6 +35,7 @@ const GROUPS = {
     'history',
     'diff',
     'watch',
+    'lock',
     'resolve',
     'discover',
     'links',

@@ -110,7 +110,8 @@ function unknownOption(word: string, typed: Command): BzzzError {
   const known = [typed, typed.parent, typed.parent?.parent].flatMap((one) => one?.options ?? []);
   const names = known.flatMap(({ long, hidden }) => (hidden ? [] : (long ?? [])));
   const program = typed.opts().exec === undefined ? '-- PROGRAM' : '--exec PROGRAM --';
-  const runsProgram = typed.opts().exec !== undefined || pathOf(typed) === 'leader run';
+  const runsProgram =
+    typed.opts().exec !== undefined || ['leader run', 'lock'].includes(pathOf(typed));
   if (runsProgram && nearest(flag, names) === undefined) {
     return new BzzzError('BAD_USAGE', `unknown option '${flag}'`, {
       why: 'bzzz parses all options before -- as its own',
