@@ -47,6 +47,7 @@ const AUDITED_FIELDS: readonly string[] = [
   'noVoter',
   'hosts',
   'ttlMs',
+  'keep',
   'voters',
   'cluster',
   'nodeName',
@@ -120,16 +121,19 @@ export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | 
  * includes it.
  */
 export function readEvent(action: string, record: CallRecord): AuditEvent {
-  const { grant, params, rawQuery, result, error } = record;
+  const { grant, params, rawQuery, call, result, error } = record;
+  const query = fieldsOf(call?.query ?? rawQuery);
+  const address = firstString(query, 'address');
   const who = auditIdentity(grant, record.identity);
   return {
     actor: who.actor,
     action,
-    ...(rawQuery.address === undefined ? {} : { address: rawQuery.address }),
+    ...(address === undefined ? {} : { address }),
     outcome: outcomeOf(error),
     details: {
       ...who.details,
       ...detailsOf({ channel: rawQuery.channel?.slice(0, 64) }, ['channel']),
+      ...(query.values === true && { values: true }),
       ...detailsOf({ id: params.id, code: error?.code }, ['id', 'code']),
       ...detailsOf(Array.isArray(result) ? {} : fieldsOf(result), ['version', 'pin']),
     },

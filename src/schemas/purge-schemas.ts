@@ -4,10 +4,10 @@
  */
 import { z } from 'zod';
 import { count, peerId, type ViewOf } from '../base/api-schemas.ts';
-import { acknowledgement, address } from './schemas.ts';
+import { acknowledgement, fileAddress } from './schemas.ts';
 
 export const purgeRequest = z.strictObject({
-  address,
+  address: fileAddress,
   ack: acknowledgement.optional(),
   ifVersion: count
     .optional()

@@ -23,6 +23,7 @@ import {
 } from '../base/api-schemas.ts';
 import { BACKEND_SYNONYMS, BACKENDS } from '../base/backend-names.ts';
 import { LIMITS } from '../base/limits.ts';
+import { omittedByPreviousRelease } from '../base/previous-release.ts';
 import { SEVERITIES } from '../base/warning-ids.ts';
 import { healthStatus } from '../dht/health.ts';
 import { DATA_KINDS, REFUSAL_REASONS } from '../dht/refusal.ts';
@@ -30,6 +31,7 @@ import { jobField } from '../election/jobs/types.ts';
 import { DISK_PROBLEMS } from '../net/announcement.ts';
 import { LEVELS, REACHES } from '../net/diagnostics/types.ts';
 import { ROLES } from '../roster/types.ts';
+import { toAddress, toPattern } from '../ucxl/file-paths.ts';
 import { learner } from './overview-schemas.ts';
 import { recoveryListRequest } from './recovery-schemas.ts';
 
@@ -38,6 +40,10 @@ const ack = z.enum(['local', 'one', 'quorum']);
 
 /** An unparsed `ucxl://` address. */
 export const address = text(LIMITS.addressBytes);
+/** An address, or a plain path, which is converted to its address. */
+export const fileAddress = address.transform(toAddress);
+/** A pattern, or a plain path, which matches that file and all files below it. */
+export const filePattern = address.transform(toPattern);
 
 const backend = z.enum(BACKENDS);
 
@@ -530,6 +536,13 @@ const by = z.string().optional().meta({
   description: 'User who wrote the version, according to the host that signed it',
 });
 
+const keep = z.union([z.int().min(1).max(1_000_000), z.literal('all')]).meta({
+  description: 'Number of versions that the address keeps',
+});
+const ttlMs = count.meta({
+  description: 'Time after which the value is deleted unless it is written again, in ms',
+});
+
 export const version = z.strictObject({
   version: count,
   pin: z
@@ -542,6 +555,8 @@ export const version = z.strictObject({
   size: count,
   type: z.string().meta({ description: 'Media type specified by the author' }),
   deleted: z.boolean(),
+  keep: keep.optional(),
+  ttlMs: ttlMs.optional(),
   dropped: z.literal(true).optional().meta({
     description:
       'Whether this host has pruned or purged the content. Other hosts may still have it.',
@@ -578,8 +593,17 @@ export const discovered = z.strictObject({
       writer: peerId,
       by,
       conflicts: count.optional().meta({ description: 'Number of conflicting versions, if any' }),
+      path: z.string().optional().meta({ description: 'With `values`: the plain path, if any' }),
+      size: count.optional().meta({ description: 'With `values`: the size of the content' }),
+      type: z.string().optional().meta({ description: 'With `values`: its media type' }),
+      bytes: hex.optional().meta({
+        description: 'With `values`: the content, unless it exceeds 32 KiB or is unavailable',
+      }),
     }),
   ),
+  cursor: omittedByPreviousRelease(z.string()).meta({
+    description: "To continue with a watch, pass the first page's cursor as `from`",
+  }),
   partial: z.boolean().meta({ description: 'Whether this host may be missing recent versions' }),
   unasked: z
     .array(peerId)
@@ -607,6 +631,8 @@ const metadata = z.strictObject({
   conflicts: count.optional().meta({
     description: 'Number of other versions that conflict with the latest version, if any',
   }),
+  keep: keep.optional(),
+  ttlMs: ttlMs.optional(),
   holders: z.array(peerId),
   siblings: z.array(version).optional().meta({
     description: 'Conflicting versions, included if the address has the `?siblings` parameter',
@@ -640,7 +666,7 @@ export const mediaType = z
 export const readers = z.enum(['some', 'all']);
 
 export const putRequest = z.strictObject({
-  address,
+  address: fileAddress,
   bytes: z.string().meta({ description: 'Content, in the encoding specified by `encoding`' }),
   encoding,
   type: mediaType.optional(),
@@ -648,7 +674,18 @@ export const putRequest = z.strictObject({
   ifVersion: count.optional(),
   request: writeRequest.optional(),
   readers: readers.optional(),
+  keep: keep.optional(),
+  ttlMs: ttlMs.optional(),
 });
+
+export const compactRequest = z.strictObject({ address: fileAddress, keep });
+export const compacted = z.strictObject({
+  address: z.string(),
+  version: count.meta({ description: 'Number of the latest version' }),
+  keep,
+  first: count.meta({ description: 'Number of the oldest version that is kept' }),
+});
+export type CompactResponse = ViewOf<typeof compacted>;
 
 /** A host that has no space for a replica. */
 const storageRefusal = z.strictObject({

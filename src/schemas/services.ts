@@ -7,7 +7,7 @@
 
 import type { LinkQuery } from '../ucxl/decisions/follow-links.ts';
 import type { SearchOptions } from '../ucxl/versions/queries/search.ts';
-import type { WatchedVersion } from '../ucxl/versions/queries/watch.ts';
+import type { WatchedVersion, WatchOptions } from '../ucxl/versions/queries/watch.ts';
 import type { PurgeResponse } from './purge-schemas.ts';
 import type {
   AnnounceResponse,
@@ -16,6 +16,7 @@ import type {
   NavigateResponse,
 } from './record-link-schemas.ts';
 import type {
+  CompactResponse,
   ContentResponse,
   DeleteResponse,
   DiscoverResponse,
@@ -88,6 +89,12 @@ export interface ContentStream extends AsyncIterable<Uint8Array> {
 export interface PutRequest extends WriteRequest {
   /** Media type of the content. */
   readonly type?: string;
+  /** The number of versions that the address keeps. Later writes inherit it. */
+  readonly keep?: number | 'all';
+  /** The value is deleted after this time, unless it is written again. */
+  readonly ttlMs?: number;
+  /** Whether the caller may lower `keep` at an address that has a history. */
+  readonly mayDrop?: boolean;
   /** The size of the content, if the client declared it. */
   readonly size?: number | undefined;
   /** Receives the number of bytes of large content that have been replicated. */
@@ -100,7 +107,7 @@ interface HistoryPage extends Consistency {
   readonly before?: number;
 }
 
-interface DiscoverPage extends Pick<SearchOptions, 'isVisible'>, Consistency {
+interface DiscoverPage extends Pick<SearchOptions, 'isVisible' | 'values'>, Consistency {
   /** The `next` value of the previous page. */
   readonly after?: string;
   /** Whether to include deleted addresses. */
@@ -158,6 +165,11 @@ export interface AddressServices {
     options?: Pick<WriteRequest, 'require' | 'ifVersion'>,
   ): Promise<PurgeResponse>;
   /**
+   * Sets how many versions an address keeps, and drops the others on every host.
+   * @throws NOT_FOUND; NO_QUORUM; REFUSED_BY_POLICY for another host's address.
+   */
+  compact(address: string, keep: number | 'all'): Promise<CompactResponse>;
+  /**
    * Returns the latest versions of an address, oldest first.
    * @throws NOT_FOUND.
    */
@@ -169,10 +181,9 @@ export interface AddressServices {
   discover(pattern: string, page: DiscoverPage): Promise<DiscoverResponse>;
   /**
    * Streams new versions of the addresses that match a pattern, until `signal` aborts.
-   * @param from the cursor of the last version that the client received.
    * @throws INVALID_ADDRESS, BAD_REQUEST.
    */
-  watch(pattern: string, signal: AbortSignal, from?: string): VersionStream;
+  watch(pattern: string, signal: AbortSignal, options?: WatchOptions): VersionStream;
   /**
    * Steps through the versions of an address.
    * @param steps the number of versions to advance, or to go back if negative.

@@ -117,6 +117,17 @@ export function patternOfGlob(glob: string): string {
   return isDirectoryPath(glob) ? patternBelow(pattern) : pattern;
 }
 
+/** Returns the address of a plain path. Any other text is left as it is. @throws INVALID_ADDRESS. */
+export const toAddress = (text: string): string =>
+  isPlainPath(text) ? addressOfPath(normalizePath(text)) : text;
+
+/**
+ * Like {@link toAddress}, but a plain path can contain wildcards, and also matches the files below
+ * it. A trailing slash does not exclude a file at the path itself.
+ */
+export const toPattern = (text: string): string =>
+  isPlainPath(text) ? `${patternOfGlob(normalizePath(text).replace(/^\.$|\/$/, ''))}/**` : text;
+
 /** Whether a name contains a `*` that is not a wildcard, as in `*.md`. */
 export const hasLiteralStar = (glob: string): boolean =>
   glob.split('/').some((name) => name.includes('*') && !isWildcard(name));

@@ -36,7 +36,7 @@ export const LATEST: Temporal = { form: 'latest' };
 
 const ALLOWED =
   'the version selector must be *^, *~, *~N, ~~N, ^^N, *@YYYYMMDDThhmmss[.mmm]Z or *=CID ' +
-  '(versions start at 1, N has up to 9 digits without leading zeros, and a CID starts with bafkrei)';
+  '(versions start at 1, N has up to 15 digits without leading zeros, and a CID starts with bafkrei)';
 
 const unescapeCaret = (segment: string): string => segment.replaceAll(/%5e/gi, '^');
 
@@ -90,7 +90,7 @@ function readTemporal(text: string): Temporal | undefined {
   const number = text.slice(2);
   switch (text.slice(0, 2)) {
     case '*~':
-      return /^[1-9][0-9]{0,8}$/.test(number) ? { form: 'version', n: Number(number) } : undefined;
+      return /^[1-9][0-9]{0,14}$/.test(number) ? { form: 'version', n: Number(number) } : undefined;
     case '~~':
       return isUint(number) ? { form: 'back', n: Number(number) } : undefined;
     case '^^':
@@ -104,7 +104,7 @@ function readTemporal(text: string): Temporal | undefined {
   }
 }
 
-const isUint = (text: string): boolean => /^(?:0|[1-9][0-9]{0,8})$/.test(text);
+const isUint = (text: string): boolean => /^(?:0|[1-9][0-9]{0,14})$/.test(text);
 
 /** ABNF literals are case-insensitive (RFC 5234), so `t` and `z` are accepted too. */
 function readInstant(text: string): Temporal | undefined {

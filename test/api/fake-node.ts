@@ -629,6 +629,8 @@ export function fakeNode(): FakeNode {
         holders: [PEER_A],
         pending: 0,
       }),
+    compact: async (address, keep) =>
+      note('compact', [address, keep], { address, version: 3, keep, first: 3 }),
     history: async (address, page) => note('history', [address, page], []),
     discover: async (pattern, page) =>
       note('discover', [pattern, page], {
@@ -646,7 +648,7 @@ export function fakeNode(): FakeNode {
         holders: [PEER_A],
         pending: 0,
       }),
-    watch: (pattern, signal, from) => {
+    watch: (pattern, signal, { from } = {}) => {
       const one = { address: META.address, version: 3, pin: META.pin, kind: 'put' } as const;
       const versions = async function* () {
         yield { ...one, cursor: 'ab.1' };

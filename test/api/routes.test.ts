@@ -210,6 +210,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/roster/loss': ['/v1/roster/loss?hosts=attic'],
   'GET /v1/records/unreadable': ['/v1/records/unreadable'],
   'GET /v1/records/contents': ['/v1/records/contents'],
+  'POST /v1/records/compact': ['/v1/records/compact', { address: ADDRESS, keep: 1 }],
   'POST /v1/records/purge': ['/v1/records/purge', { address: ADDRESS }],
   'POST /v1/records/rm': ['/v1/records/rm', { content: 'bafkreia' }],
   'POST /v1/locks/acquire': ['/v1/locks/acquire', { ...LOCK, ttlMs: 5_000 }],
@@ -842,7 +843,7 @@ describe('records', () => {
   });
 
   it.each([
-    ['nonsense', 400, 'UCXL-400-INVALID_ADDRESS'],
+    ['ucxl:nonsense', 400, 'UCXL-400-INVALID_ADDRESS'],
     ['ucxl://a:b@c:d/none', 404, 'UCXL-404-NOT_FOUND'],
     ['x'.repeat(1_025), 400, 'UCXL-400-BAD_REQUEST'],
   ])('error codes include the UCXL prefix and the HTTP status', async (address, status, code) => {

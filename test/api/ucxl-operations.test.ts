@@ -178,7 +178,7 @@ describe('error responses', () => {
       'BAD_REQUEST',
       'both address and base specify a version',
     ],
-    [navigate({ base: 1, address: 'x' }), 'INVALID_ADDRESS', 'invalid address "x"'],
+    [navigate({ base: 1, address: 'ucxl:x' }), 'INVALID_ADDRESS', 'invalid address "ucxl:x"'],
     [`/v1/records/query${query({ address: AT, type: 'x' })}`, 'BAD_REQUEST', 'derived-from, inf'],
     [
       `/v1/records/query${query({ address: AT, depth: -1 })}`,

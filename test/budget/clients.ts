@@ -208,6 +208,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/records/put': write,
   'GET /v1/records/query': atPage,
   'GET /v1/records/resolve': atPage,
+  'POST /v1/records/compact': body((n) => ({ address: page(n), keep: 1 })),
   'POST /v1/records/purge': body((n) => ({ address: page(n) })),
   'POST /v1/records/rm': body((n) => ({ content: page(n) })),
   'POST /v1/records/unseal': body((n) => ({ address: page(n), preamble: hex(n) })),

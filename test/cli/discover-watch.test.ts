@@ -45,8 +45,8 @@ it('discover prints every page, and warns if results may be incomplete', async (
   ]);
   expect(ran.stderr).toMatch(/^warning: the results may be incomplete/);
   expect(requests).toEqual([
-    [PATTERN, { removed: true, withUsers: false }],
-    [PATTERN, { removed: true, withUsers: false, after: 'ucxl://a:notes@lab:t/1' }],
+    [PATTERN, { removed: true, values: false, withUsers: false }],
+    [PATTERN, { removed: true, values: false, withUsers: false, after: 'ucxl://a:notes@lab:t/1' }],
   ]);
   const { stdout, stderr } = await run('discover', PATTERN, '--json');
   const pages = stdout
@@ -102,7 +102,7 @@ class Site {
         yield Buffer.from(text);
       })();
     });
-    node.set('watch', (_pattern, signal, from = `ab.${this.contents.length}`) => {
+    node.set('watch', (_pattern, signal, { from = `ab.${this.contents.length}` } = {}) => {
       this.followers++;
       const life = this;
       let n = from.startsWith('ab.') ? Number(from.slice(3)) : 0;

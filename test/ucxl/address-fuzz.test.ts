@@ -17,10 +17,10 @@ const path = fc.array(segment, { maxLength: 5 }).map((segments) => segments.join
 const cid = fc.string().map((text) => contentCid(utf8Bytes(text)).toString());
 const version = fc.record({
   form: fc.constant('version' as const),
-  n: fc.integer({ min: 1, max: 999_999_999 }),
+  n: fc.integer({ min: 1, max: 999_999_999_999_999 }),
 });
 const pin = fc.record({ form: fc.constant('pin' as const), cid });
-const uint = fc.integer({ min: 0, max: 999_999_999 });
+const uint = fc.integer({ min: 0, max: 999_999_999_999_999 });
 const temporal: fc.Arbitrary<Temporal> = fc.oneof(
   fc.constant<Temporal>({ form: 'latest' }),
   fc.constant<Temporal>({ form: 'history' }),

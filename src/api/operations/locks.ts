@@ -13,7 +13,7 @@ import { type Call, operation, type RouteTable } from '../core/operation.ts';
 const MAX_WAIT_MS = 30_000;
 
 const named = z.strictObject({
-  address: s.address,
+  address: s.fileAddress,
   owner: z.string().min(16).max(256).meta({
     description: 'A random secret that the caller chooses anew for each acquisition',
   }),

@@ -11,7 +11,7 @@ import { countParam, flagParam } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import * as o from '../../schemas/record-link-schemas.ts';
-import { address } from '../../schemas/schemas.ts';
+import { address, fileAddress } from '../../schemas/schemas.ts';
 import { format } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { type BaseVersion, parseBase } from '../../ucxl/temporal.ts';
@@ -24,14 +24,14 @@ const MAX_STEPS = 1_000;
 const MAX_DEPTH = 100_000;
 
 const navigateQuery = z.strictObject({
-  address,
+  address: fileAddress,
   base: z.string().max(80).optional().meta({ description: 'Version number or content hash' }),
   direction: z.enum(['back', 'forward']).optional(),
   steps: countParam(MAX_STEPS).optional(),
   ...consistencyParams,
 });
 const linkQuery = z.strictObject({
-  address,
+  address: fileAddress,
   back: flagParam,
   type: o.linkType.optional(),
   depth: countParam(MAX_DEPTH).default(1),
@@ -109,7 +109,7 @@ const listAnnouncers = operation({
   retry: 'always',
   trust: { oneHost: 'files' },
   auditRead: 'record.announcers',
-  query: z.strictObject({ address }),
+  query: z.strictObject({ address: fileAddress }),
   response: o.announcers,
   isExpensive: true,
   run: ({ addresses }, { query }) => addresses.announcers(query.address),

@@ -7,7 +7,7 @@
 
 import { z } from 'zod';
 import { loginNameOf } from '../../access/types.ts';
-import { allows, checkPath, loginOf } from '../../auth/scope.ts';
+import { allows, checkPath, type Grant, loginOf } from '../../auth/scope.ts';
 import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
@@ -18,14 +18,15 @@ import { unsealed, unsealRequest } from '../../schemas/encryption-schemas.ts';
 import { writeRequestId } from '../../schemas/idempotency-key.ts';
 import { type PurgeResponse, purged, purgeRequest } from '../../schemas/purge-schemas.ts';
 import * as s from '../../schemas/schemas.ts';
-import type { AddressServices, Consistency, PutRequest } from '../../schemas/services.ts';
+import type { Consistency, PutRequest } from '../../schemas/services.ts';
 import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
+import { MAX_CURSOR_LENGTH } from '../../ucxl/versions/queries/watch-cursor.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 import { checkReadable, fileFilter, NAMED_FILE, NAMED_RECORD } from '../core/user-access.ts';
 
 /** The largest version number that an address can hold. */
-const MAX_VERSION = 999_999_999;
+const MAX_VERSION = 999_999_999_999_999;
 const HISTORY_PAGE_SIZE = 1_000;
 
 /** The parameters of every read of files. Pass them through {@link consistencyOf}. */
@@ -55,12 +56,12 @@ export function consistencyOf({
   return { consistent: stale ? false : consistent };
 }
 
-const byAddress = z.strictObject({ address: s.address, ...consistencyParams });
+const byAddress = z.strictObject({ address: s.fileAddress, ...consistencyParams });
 const getQuery = byAddress.extend({ fast: flagParam });
 const replacesParam = z
   .string()
   .regex(
-    /^(?:\d{1,9}:(?:bafkrei[a-z2-7]{52})?(?:,(?!$)|$))+$/,
+    /^(?:\d{1,15}:(?:bafkrei[a-z2-7]{52})?(?:,(?!$)|$))+$/,
     'a comma-separated list of VERSION:PIN pairs',
   )
   .meta({
@@ -75,18 +76,26 @@ const writeQuery = {
   optimistic: flagParam,
 };
 const putQuery = z.strictObject({
-  address: s.address.optional(),
+  address: s.fileAddress.optional(),
   type: s.mediaType.optional(),
   readers: s.readers.optional(),
+  keep: z
+    .string()
+    .regex(/^(?:all|[1-9]\d{0,5}|1000000)$/, 'a number from 1 to 1000000, or all')
+    .transform((text) => (text === 'all' ? text : Number(text)))
+    .optional(),
+  ttlMs: countParam(Number.MAX_SAFE_INTEGER).optional(),
   ...writeQuery,
 });
-const removeQuery = z.strictObject({ address: s.address, ...writeQuery });
+const removeQuery = z.strictObject({ address: s.fileAddress, ...writeQuery });
 const historyQuery = byAddress.extend({
   limit: countParam(HISTORY_PAGE_SIZE).default(HISTORY_PAGE_SIZE),
   before: countParam(MAX_VERSION).optional(),
 });
+const valuesParam = flagParam.meta({ description: 'Include contents of up to 32 KiB' });
 const discoverQuery = z.strictObject({
-  address: s.address,
+  address: s.filePattern,
+  values: valuesParam,
   after: s.address.optional(),
   removed: flagParam,
   ...consistencyParams,
@@ -101,6 +110,8 @@ interface WriteFields {
   readonly replaces?: string | undefined;
   readonly optimistic?: boolean;
   readonly readers?: 'some' | 'all' | undefined;
+  readonly keep?: number | 'all' | undefined;
+  readonly ttlMs?: number | undefined;
 }
 
 /**
@@ -129,9 +140,15 @@ function requireAddress(inBody: string | undefined, inQuery: string | undefined)
   throw new BzzzError('BAD_REQUEST', 'no address specified', { hint: 'add ?address=ucxl://...' });
 }
 
+/** Dropping history needs `operate`, also for the token that queued the write. */
+const mayDrop = (grant: Grant): boolean =>
+  typeof grant === 'string'
+    ? grant !== 'anyone'
+    : allows(grant, 'operate') && allows({ ...grant, ...grant.queuedBy }, 'operate');
+
 /** Merges the options of a write. The body takes precedence over the query. */
 function writeOptions(
-  { query, idempotencyKey, caller }: Call<WriteFields>,
+  { query, idempotencyKey, caller, grant }: Call<WriteFields>,
   body: WriteFields = {},
 ): PutRequest {
   const type = body.type ?? query.type;
@@ -139,8 +156,12 @@ function writeOptions(
   const ifVersion = body.ifVersion ?? query.ifVersion;
   const request = writeRequestId(idempotencyKey, body.request ?? query.request);
   const readers = body.readers ?? query.readers;
+  const keep = body.keep ?? query.keep;
+  const ttlMs = body.ttlMs ?? query.ttlMs;
   const by = loginNameOf(caller);
   return {
+    ...(keep === undefined ? {} : { keep, mayDrop: mayDrop(grant) }),
+    ...(ttlMs === undefined ? {} : { ttlMs }),
     ...(by === undefined ? {} : { by }),
     ...(type === undefined ? {} : { type }),
     ...(query.optimistic === true ? { optimistic: true } : {}),
@@ -315,7 +336,7 @@ const getHistory = operation({
 
 const discover = operation({
   summary:
-    'List the latest version of each matching address (1,000 per page, continue with `after`)',
+    'List the latest version of each matching address (up to 1,000 per page, continue with `after`)',
   scope: 'read',
   users: { with: 'path' },
   budget: API_BUDGETS.read,
@@ -325,10 +346,11 @@ const discover = operation({
   query: discoverQuery,
   response: s.discovered,
   run: async ({ addresses, node }, { query, grant }) => {
-    const { address, after, removed } = query;
+    const { address, after, removed, values } = query;
     const withUsers = node.accessLists.current !== undefined;
     return addresses.discover(address, {
       removed,
+      values,
       withUsers,
       ...consistencyOf(query),
       isVisible: fileFilter(grant),
@@ -377,6 +399,26 @@ const purgeRecord = operation({
     })),
     ...PURGE_FIELDS,
   }),
+});
+
+const compactRecord = operation({
+  summary: 'Set how many versions an address keeps, and drop the others on every host',
+  scope: 'operate',
+  // Compacting a directory takes one call for each file.
+  budget: API_BUDGETS.session,
+  retry: 'always',
+  trust: { oneHost: 'files' },
+  audit: {
+    action: 'record.compact',
+    describe: (_call: unknown, result: s.CompactResponse | undefined) => ({
+      details: result === undefined ? {} : { version: result.version, first: result.first },
+    }),
+  },
+  isReplicated: true,
+  body: s.compactRequest,
+  response: s.compacted,
+  isExpensive: true,
+  run: ({ addresses }, { body }) => addresses.compact(body.address, body.keep),
 });
 
 const listContents = operation({
@@ -444,7 +486,7 @@ export const readContent = operation({
   trust: { oneHost: 'files' },
   auditRead: 'record.get',
   query: z.strictObject({
-    address: z.string().optional(),
+    address: s.fileAddress.optional(),
     fast: flagParam,
     ...consistencyParams,
   }),
@@ -463,20 +505,17 @@ export const watchRecords = operation({
   retry: 'always',
   trust: { oneHost: 'files' },
   auditRead: 'record.watch',
-  query: z.strictObject({ address: s.address, from: z.string().max(64).optional() }),
-  run: ({ addresses }, { query, params, signal, grant }): ReturnType<AddressServices['watch']> => {
-    const watch = addresses.watch(query.address, signal, params.cursor ?? query.from);
-    const isVisible = fileFilter(grant);
-    if (isVisible === undefined) return watch;
-    return {
-      get cursor() {
-        return watch.cursor;
-      },
-      async *[Symbol.asyncIterator]() {
-        for await (const one of watch) if (isVisible(parseSeries(one.address))) yield one;
-      },
-    };
-  },
+  query: z.strictObject({
+    address: s.filePattern,
+    from: z.string().max(MAX_CURSOR_LENGTH).optional(),
+    values: valuesParam,
+  }),
+  run: ({ addresses }, { query: { address, from, values }, params, signal, grant }) =>
+    addresses.watch(address, signal, {
+      from: params.cursor ?? from,
+      values,
+      isVisible: fileFilter(grant),
+    }),
 });
 
 export const recordRoutes = {
@@ -489,6 +528,7 @@ export const recordRoutes = {
   'GET /v1/records/discover': { operation: discover, envelope: 'ucxi' },
   'DELETE /v1/records': { operation: deleteRecord, envelope: 'ucxi' },
   'POST /v1/records/purge': { operation: purgeRecord, envelope: 'ucxi' },
+  'POST /v1/records/compact': { operation: compactRecord, envelope: 'ucxi' },
   'GET /v1/records/contents': { operation: listContents, envelope: 'ucxi' },
   'GET /v1/records/under-replicated': { operation: listShortOfReplicas, envelope: 'ucxi' },
   'GET /v1/records/unreadable': { operation: listUnreadable, envelope: 'ucxi' },

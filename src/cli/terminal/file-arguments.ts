@@ -9,12 +9,12 @@ import { shellQuote } from '../../base/shell-quote.ts';
 import { agentOf } from '../../client/agents.ts';
 import { matchesMember, resolveMember } from '../../roster/reference.ts';
 import {
-  addressOfPath,
   FILE_ROOT,
   isPlainPath,
   normalizePath,
   pathOfAddress,
-  patternOfGlob,
+  toAddress,
+  toPattern,
 } from '../../ucxl/file-paths.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
@@ -27,16 +27,14 @@ export const FILE_ARGUMENT = 'Path, such as handbook/page.md, or ucxl:// address
  * @throws INVALID_ADDRESS; CONFLICT for an ambiguous host name.
  */
 export const addressArgument = async (client: ControlClient, text: string): Promise<string> =>
-  isPlainPath(text) ? addressOfPath(normalizePath(text)) : expandHostName(client, text);
+  isPlainPath(text) ? toAddress(text) : expandHostName(client, text);
 
 /**
  * Like {@link addressArgument}, but a plain path can contain wildcards, and also matches the files
  * below it.
  */
 export async function patternArgument(client: ControlClient, text: string): Promise<string> {
-  if (!isPlainPath(text)) return expandHostName(client, text);
-  // A trailing slash does not exclude a file at the path itself.
-  return `${patternOfGlob(normalizePath(text).replace(/^\.$|\/$/, ''))}/**`;
+  return isPlainPath(text) ? toPattern(text) : expandHostName(client, text);
 }
 
 /** Agents with a fixed meaning. A host cannot take one over by choosing it as its name. */

@@ -241,7 +241,7 @@ export const oneOf =
  * @throws BAD_USAGE, which names the option.
  */
 export function parseInteger(option: string, text: string): number {
-  if (!/^-?\d{1,9}$/.test(text)) throw usage(`${option} must be an integer, got "${text}"`);
+  if (!/^-?\d{1,15}$/.test(text)) throw usage(`${option} must be an integer, got "${text}"`);
   return Number(text);
 }
 

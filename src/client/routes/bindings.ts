@@ -60,6 +60,7 @@ export const BINDINGS: Readonly<Record<string, Binding>> = {
   'DELETE /v1/records': { envelope: 'ucxi' },
   'POST /v1/records/announce': { body: 'json', envelope: 'ucxi' },
   'GET /v1/records/announcers': { envelope: 'ucxi' },
+  'POST /v1/records/compact': { body: 'json', envelope: 'ucxi' },
   'GET /v1/records/content': { envelope: 'ucxi' },
   'GET /v1/records/contents': { envelope: 'ucxi' },
   'GET /v1/records/discover': { envelope: 'ucxi' },

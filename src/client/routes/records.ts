@@ -16,6 +16,8 @@ export interface RecordsRoutes {
       source: 'cache' | 'local' | 'dht' | 'sync';
       stale: boolean;
       conflicts?: number;
+      keep?: number | 'all';
+      ttlMs?: number;
       holders: string[];
       siblings?: Version[];
       kind?:
@@ -43,6 +45,8 @@ export interface RecordsRoutes {
       source: 'cache' | 'local' | 'dht' | 'sync';
       stale: boolean;
       conflicts?: number;
+      keep?: number | 'all';
+      ttlMs?: number;
       holders: string[];
       siblings?: Version[];
       bytes: string;
@@ -65,6 +69,8 @@ export interface RecordsRoutes {
       size: number;
       type: string;
       deleted: boolean;
+      keep?: number | 'all';
+      ttlMs?: number;
       dropped?: true;
       purged?: true;
       id: string;
@@ -78,6 +84,8 @@ export interface RecordsRoutes {
         size: number;
         type: string;
         deleted: boolean;
+        keep?: number | 'all';
+        ttlMs?: number;
         dropped?: true;
         purged?: true;
         id: string;
@@ -86,7 +94,14 @@ export interface RecordsRoutes {
     }[];
   };
   'GET /v1/records/discover': {
-    query: { address: string; after?: string; removed?: Flag; stale?: Flag; consistent?: Flag };
+    query: {
+      address: string;
+      values?: Flag;
+      after?: string;
+      removed?: Flag;
+      stale?: Flag;
+      consistent?: Flag;
+    };
     result: {
       found: {
         address: string;
@@ -96,7 +111,12 @@ export interface RecordsRoutes {
         writer: string;
         by?: string;
         conflicts?: number;
+        path?: string;
+        size?: number;
+        type?: string;
+        bytes?: string;
       }[];
+      cursor?: string;
       partial: boolean;
       unasked: string[];
       next: string | null;
@@ -139,6 +159,10 @@ export interface RecordsRoutes {
       pending: string[];
       old?: string[];
     };
+  };
+  'POST /v1/records/compact': {
+    body: { address: string; keep: number | 'all' };
+    result: { address: string; version: number; keep: number | 'all'; first: number };
   };
   'GET /v1/records/contents': {
     result: {

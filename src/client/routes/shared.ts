@@ -377,6 +377,8 @@ export type Version = {
   size: number;
   type: string;
   deleted: boolean;
+  keep?: number | 'all';
+  ttlMs?: number;
   dropped?: true;
   purged?: true;
 };
@@ -390,12 +392,16 @@ export type WriteBody = {
   ifVersion?: number;
   request?: string;
   readers?: 'some' | 'all';
+  keep?: number | 'all';
+  ttlMs?: number;
 };
 
 export type WriteQuery = {
   address?: string;
   type?: string;
   readers?: 'some' | 'all';
+  keep?: string;
+  ttlMs?: string;
   ack?: Ack;
   ifVersion?: string;
   replaces?: string;

@@ -191,6 +191,7 @@ const watch = () => ({
     { name: 'Last-Event-ID', in: 'header', required: false, schema: { type: 'string' } },
     { name: 'address', in: 'query', required: true, schema: { type: 'string' } },
     { name: 'from', in: 'query', required: false, schema: { type: 'string' } },
+    { name: 'values', in: 'query', required: false, schema: schemaOf(flagParam, 'input') },
   ],
   responses: stream().responses,
 });

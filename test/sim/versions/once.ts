@@ -63,7 +63,7 @@ async function replay(store: VersionStore): Promise<readonly WatchedVersion[]> {
     if (watch.cursor.endsWith(`.${store.end}`)) abort.abort();
   };
   const deps = { store, nextTurn: stopAtEnd, signal: abort.signal };
-  const watch: Watch = new Watch(deps, EVERYTHING, `${store.incarnation}.0`);
+  const watch: Watch = new Watch(deps, EVERYTHING, { from: `${store.incarnation}.0` });
   for await (const event of watch) events.push(event);
   return events;
 }

@@ -41,7 +41,7 @@ async function accept({ store, signer }: TestHost, write: number): Promise<Versi
 function follow(lan: TestLan, host: TestHost, from?: string): () => Promise<WatchedVersion[]> {
   const abort = new AbortController();
   onTestFinished(() => abort.abort());
-  const watch = versionsOf(lan, host).watch(parseSeries(PAGE), abort.signal, from);
+  const watch = versionsOf(lan, host).watch(parseSeries(PAGE), abort.signal, { from });
   const events: WatchedVersion[] = [];
   const running = (async () => {
     for await (const event of watch) events.push(event);

@@ -17,7 +17,7 @@ it('signs the user with the version, and keeps one version after a retry elsewhe
   const [a, b] = [await lan.add('a'), await lan.add('b')];
   const { id, envelope } = await write(a);
   expect(await write(b)).toMatchObject({ id, by: 'ada', author: a.signer.peerId });
-  const watch = versionsOf(lan, b).watch(page, new AbortController().signal, '0.0');
+  const watch = versionsOf(lan, b).watch(page, new AbortController().signal, { from: 'ab.0' });
   expect((await watch[Symbol.asyncIterator]().next()).value).toMatchObject({ by: 'ada' });
   const forged = Buffer.from(envelope);
   forged.write('eve', forged.indexOf('ada'));

@@ -16,11 +16,9 @@ const nextTurn = (): Promise<void> => new Promise((done) => setImmediate(done));
 function watchOn(store: VersionStore, from?: string, pattern = ALL) {
   const abort = new AbortController();
   onTestFinished(() => abort.abort());
-  const watch = new Watch(
-    { store, nextTurn, signal: abort.signal },
-    parseSearchPattern(pattern),
+  const watch = new Watch({ store, nextTurn, signal: abort.signal }, parseSearchPattern(pattern), {
     from,
-  );
+  });
   const items = watch[Symbol.asyncIterator]();
   const take = async (count: number): Promise<WatchedVersion[]> => {
     const taken: WatchedVersion[] = [];

@@ -48,7 +48,7 @@ interface Search {
 
 /** @throws BAD_USAGE. */
 function parseVersion(option: string, text: string): Search {
-  const [, digits, conflict] = /^(?:\*~)?(\d{1,9})( conflict)?$/.exec(text) ?? [];
+  const [, digits, conflict] = /^(?:\*~)?(\d{1,15})( conflict)?$/.exec(text) ?? [];
   if (digits !== undefined) {
     return { number: Number(digits), pick: (one) => (conflict ? one.siblings : [one]) };
   }

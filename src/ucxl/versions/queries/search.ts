@@ -5,6 +5,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import { type Address, ANY, format, series } from '../../address.ts';
 import { parse, parseSeries } from '../../parse.ts';
 import { matchesPattern } from '../../pattern.ts';
@@ -21,6 +22,8 @@ export interface SearchOptions {
   readonly isVisible?: ((address: Address) => boolean) | undefined;
   /** Adds `by` and `request`. The index lacks them, so that reads each version. */
   readonly withUsers?: boolean;
+  /** Ends the page early if its small contents are large in total. */
+  readonly values?: boolean;
   /** Receives each match, including the deleted addresses that the page leaves out. */
   readonly onMatch?: ((entry: LatestEntry) => void) | undefined;
 }
@@ -35,6 +38,8 @@ export interface SearchPage {
 
 /** Maximum addresses per page. */
 const PAGE_SIZE = 1_000;
+/** With `values`, a page ends once its small contents reach this size. */
+const PAGE_BYTES = 1_048_576;
 /** Maximum rows scanned per page, so that a page takes about a second at most. */
 const MAX_SCANNED_ROWS = 25_000;
 /** Rows scanned before yielding to the event loop. */
@@ -83,7 +88,7 @@ async function searchIndex(
   store: Pick<VersionStore, 'latest' | 'scanAddresses'>,
   pattern: Address,
   nextTurn: () => Promise<void>,
-  { after, removed = false, isVisible = () => true, onMatch }: SearchOptions,
+  { after, removed = false, values = false, isVisible = () => true, onMatch }: SearchOptions,
 ): Promise<SearchPage> {
   const isIncluded = (entry: LatestEntry | undefined): entry is LatestEntry =>
     entry !== undefined && (removed || entry.pin !== null);
@@ -96,14 +101,17 @@ async function searchIndex(
   }
   const entries: LatestEntry[] = [];
   let rows = 0;
+  let bytes = 0;
   for await (const [key, read] of store.scanAddresses(prefix, last)) {
     if (key === last) continue;
     const address = addressAt(key);
     const entry = matchesPattern(pattern, address) && isVisible(address) ? read() : undefined;
     if (entry !== undefined) onMatch?.(entry);
     if (isIncluded(entry)) entries.push(entry);
+    if (values && isIncluded(entry) && entry.size <= LIMITS.contentBytes) bytes += entry.size;
     rows++;
-    if (entries.length === PAGE_SIZE || (rows >= MAX_SCANNED_ROWS && isVisible(address)))
+    const isFull = entries.length === PAGE_SIZE || bytes >= PAGE_BYTES;
+    if (isFull || (rows >= MAX_SCANNED_ROWS && isVisible(address)))
       return { entries, next: series(address) };
     if (rows % YIELD_EVERY === 0) await nextTurn();
   }

@@ -2,13 +2,11 @@
  * A resumable change stream, like an etcd watch: yields the versions of matching addresses in the
  * order in which this host received them.
  *
- * The cursor `<incarnation>.<n>` points just before offset n in this host's *feed*, its log of all
- * versions. The incarnation is a random id for the run of the daemon that issued the cursor. The
- * feed is never compacted, so a client that resumes from its last cursor misses nothing.
- *
- * If the disk was replaced by an older copy, the stream resumes where that copy ends. If the cursor
- * is unknown, the stream starts with a snapshot: the latest version of every matching address. In
- * both cases the client may see versions twice.
+ * The stream resumes at the cursor's position in this host's *feed*, its log of versions
+ * (watch-cursor.ts). If the disk was replaced by an older copy, it resumes where that copy ends. If
+ * the cursor has no position in this feed, the stream starts with a snapshot: the latest version of
+ * every matching address. In both cases, and with a cursor from another host, the client may see
+ * versions twice.
  *
  * A write that several hosts accepted has one event, with the exception in duplicates.ts. The last
  * event of an address is always either its latest write or a `conflict`. A `put` or `rm` outranks
@@ -16,7 +14,6 @@
  * @module
  */
 import { taggedHashHex } from '../../../base/bytes.ts';
-import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { BoundedQueue } from '../../../base/queue.ts';
 import type { Address } from '../../address.ts';
@@ -25,10 +22,12 @@ import { matchesPattern } from '../../pattern.ts';
 import type { Cursor } from '../store/incarnations.ts';
 import { readBatch, type VersionStore } from '../store/store.ts';
 import { areDuplicates, type Version } from '../store/version.ts';
-import { searchLatest } from './search.ts';
+import { type SearchOptions, searchLatest } from './search.ts';
+import type { Value, ValueRef } from './values.ts';
+import { formatCursor, type PositionSource, type Positions, parseCursor } from './watch-cursor.ts';
 
 /** The event for one new version. */
-export interface WatchedVersion {
+export interface WatchedVersion extends Value {
   readonly address: string;
   readonly version: number;
   /** The CID of the content, or null for a deletion. */
@@ -44,8 +43,19 @@ export interface WatchedVersion {
   readonly writeId?: string;
   /** Set if the write had an earlier event, and has now displaced another as the latest version. */
   readonly repeated?: true;
+  /** Set if this deletion ended a TTL. */
+  readonly expired?: true;
+  /** Set if the client may have missed earlier versions of this address. */
+  readonly lagged?: true;
   /** The cursor for resuming after this event. */
   readonly cursor: string;
+}
+
+export interface WatchOptions extends Pick<SearchOptions, 'isVisible'> {
+  /** A cursor. Without one, only future versions are streamed. */
+  readonly from?: string | undefined;
+  /** Whether events have their values. */
+  readonly values?: boolean;
 }
 
 export interface WatchDeps {
@@ -63,6 +73,9 @@ export interface WatchDeps {
     | 'version'
     | 'duplicates'
   >;
+  /** Without it, a cursor is valid only on this host. */
+  readonly positions?: PositionSource;
+  readonly valuesOf?: (versions: readonly ValueRef[]) => Promise<readonly Value[]>;
   readonly nextTurn: () => Promise<void>;
   /** Ends the watch. */
   readonly signal: AbortSignal;
@@ -70,15 +83,6 @@ export interface WatchDeps {
 
 /** Versions read per batch, so that a slow client never holds a database iterator open. */
 const BATCH_SIZE = 256;
-
-/** @throws BAD_REQUEST. */
-function parseCursor(text: string): Cursor {
-  const [, incarnation, n] = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(text) ?? [];
-  if (incarnation !== undefined) return { life: incarnation, n: Number(n) };
-  throw new BzzzError('BAD_REQUEST', `invalid cursor "${text}"`, {
-    hint: 'use a cursor printed by `bzzz watch --json`, or 0.0 to start with the latest versions',
-  });
-}
 
 const kindOf = (pin: string | null, isConflict: boolean): WatchedVersion['kind'] =>
   isConflict ? 'conflict' : pin === null ? 'rm' : 'put';
@@ -91,21 +95,30 @@ const writeIdOf = (at: string, request: string): string =>
 export class Watch implements AsyncIterable<WatchedVersion> {
   readonly #deps: WatchDeps;
   readonly #pattern: Address;
+  readonly #options: WatchOptions;
   /** The feed offset of the next version. Undefined until the initial snapshot has been sent. */
   #next: number | undefined;
   readonly #initialCursor: string;
+  /** Positions in other feeds, before which the client has had every version. */
+  #peers: readonly Cursor[];
+  /** Newer positions, which hold once the client has reached the offset `end` of this feed. */
+  #pending: Positions | undefined;
 
-  /**
-   * @param from a cursor. Without one, only future versions are streamed.
-   * @throws BAD_REQUEST.
-   */
-  constructor(deps: WatchDeps, pattern: Address, from?: string) {
-    const { incarnation, end } = deps.store;
-    const initial = from === undefined ? { life: incarnation, n: end } : parseCursor(from);
+  /** @throws BAD_REQUEST. */
+  constructor(deps: WatchDeps, pattern: Address, options: WatchOptions = {}) {
+    const { store } = deps;
+    const { from } = options;
+    const positions =
+      from === undefined ? [{ life: store.incarnation, n: store.end }] : parseCursor(from);
+    // A faulty member can report a position in another host's feed, so take the lowest.
+    const offsets = positions.flatMap((one) => store.offsetOf(one) ?? []);
     this.#deps = deps;
     this.#pattern = pattern;
-    this.#initialCursor = `${initial.life}.${initial.n}`;
-    this.#next = deps.store.offsetOf(initial);
+    this.#options = options;
+    this.#initialCursor = formatCursor(positions);
+    this.#next = offsets.length === 0 ? undefined : Math.min(...offsets);
+    this.#peers =
+      offsets.length === 0 ? [] : positions.filter((one) => store.offsetOf(one) === undefined);
   }
 
   /** The cursor for resuming after everything delivered so far. */
@@ -127,6 +140,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     };
     signal.addEventListener('abort', end, { once: true });
     if (signal.aborted) return end();
+    await this.#deps.positions?.refresh();
     const from = this.#next ?? (yield* this.#snapshot());
     yield* this.#replay(from, store.end);
     for await (const item of queue) {
@@ -148,12 +162,21 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   async *#snapshot(): AsyncGenerator<WatchedVersion, number, undefined> {
     const { store, nextTurn, signal } = this.#deps;
     const { end } = store;
+    this.#pending = this.#deps.positions?.current();
+    // A new watcher has missed nothing, and has no files to delete.
+    const isNew = this.#initialCursor === '0.0';
     let last: WatchedVersion | undefined;
     let after: string | undefined;
     do {
-      const options = { removed: true, withUsers: true, ...(after === undefined ? {} : { after }) };
+      const options = {
+        ...this.#options,
+        removed: !isNew,
+        withUsers: true,
+        ...(after && { after }),
+      };
       const page = await searchLatest(store, this.#pattern, nextTurn, options);
-      for (const { id, at, seq, pin, open, by, request } of page.entries) {
+      const values = await this.#valuesOf(page.entries);
+      for (const [i, { id, at, seq, pin, open, by, request }] of page.entries.entries()) {
         // A version that arrived during the snapshot must not precede the events of its ancestors.
         if (await store.duplicates.hasEventFrom(id, end)) continue;
         if (last !== undefined) yield last;
@@ -165,6 +188,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
           kind: kindOf(pin, open > 1),
           ...(by && { by }),
           ...(request && { writeId: writeIdOf(at, request) }),
+          ...(!isNew && { lagged: true }),
+          ...values[i],
           cursor: this.#initialCursor,
         };
       }
@@ -188,10 +213,13 @@ export class Watch implements AsyncIterable<WatchedVersion> {
 
   async *#emit(version: Version, n: number): AsyncGenerator<WatchedVersion, void, undefined> {
     const { at, seq, pin, by, request } = version;
-    const isMatch = matchesPattern(this.#pattern, parseSeries(at));
+    const address = parseSeries(at);
+    const isMatch =
+      matchesPattern(this.#pattern, address) && this.#options.isVisible?.(address) !== false;
     const arrival = isMatch && (await this.#deps.store.duplicates.arrivalOf(version, n));
     if (isMatch && arrival !== 'redundant') {
       const kind = kindOf(pin, await this.#isConflict(version, n));
+      const [value] = await this.#valuesOf([version]);
       yield {
         address: at,
         version: seq,
@@ -200,6 +228,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
         ...(by && { by }),
         ...(request && { writeId: writeIdOf(at, request) }),
         ...(arrival === 'reinstated' && { repeated: true }),
+        ...value,
         cursor: this.#cursorAt(n + 1),
       };
     }
@@ -221,7 +250,19 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     return false;
   }
 
+  async #valuesOf(versions: readonly ValueRef[]): Promise<readonly Value[]> {
+    return (this.#options.values && (await this.#deps.valuesOf?.(versions))) || [];
+  }
+
   #cursorAt(n: number): string {
-    return `${this.#deps.store.incarnation}.${n}`;
+    const { store, positions } = this.#deps;
+    // Keep the pending positions until they hold. A slow client would never reach the newest ones.
+    const pending = this.#pending ?? positions?.current();
+    const holdsAt = (offset = -1): boolean => pending !== undefined && pending.end <= offset;
+    const peers = holdsAt(n) && pending?.peers.length ? pending.peers : this.#peers;
+    // The event for `n` may not have been sent yet, so a heartbeat must not get its positions.
+    if (holdsAt(this.#next)) this.#peers = peers;
+    this.#pending = holdsAt(this.#next) ? undefined : pending;
+    return formatCursor([{ life: store.incarnation, n }, ...peers]);
   }
 }

@@ -29,15 +29,16 @@ import {
   TOPICS,
 } from '../sync/wire.ts';
 import type { CatchUp } from './catch-up.ts';
+import { PeerPositions } from './peer-positions.ts';
 import { hasAll } from './quorum-read.ts';
 import { QuorumWrite, type QuorumWriteDeps } from './quorum-write.ts';
 
 export interface QuorumListingDeps
   extends Omit<QuorumWriteDeps, 'direct'>,
-    Pick<SyncDeps, 'direct' | 'log' | 'isEnabled'> {
+    Pick<SyncDeps, 'direct' | 'log' | 'isEnabled' | 'syncPeers' | 'speed'> {
   readonly store: VersionStore;
   readonly catchUp: Pick<CatchUp, 'quorum' | 'backfillFrom' | 'settle' | 'failWriteBack'>;
-  readonly antiEntropy: Pick<VersionAntiEntropy, 'quotaErrorFor' | 'hasSkipped'>;
+  readonly antiEntropy: Pick<VersionAntiEntropy, 'quotaErrorFor' | 'hasSkipped' | 'hasSynced'>;
 }
 
 /** Waits until a quorum has these latest versions. @throws the errors of `CatchUp.writeBack`. */
@@ -47,12 +48,14 @@ const TIMEOUT_MS = LIMITS.directRequestMs;
 const WRITE_BACK_WORKERS = 16;
 
 export class QuorumListing {
+  readonly positions: PeerPositions;
   readonly #deps: QuorumListingDeps;
   /** How far listings have read each peer's feed. Anti-entropy's cursor can be minutes behind. */
   readonly #cursors = new BoundedMap<PeerId, Cursor>(LIMITS.rosterMembers);
 
   constructor(deps: QuorumListingDeps) {
     this.#deps = deps;
+    this.positions = new PeerPositions({ ...deps, locate: (peer) => this.#locate(peer) });
   }
 
   /**
@@ -100,12 +103,25 @@ export class QuorumListing {
     }
   }
 
+  async #locate(peer: PeerId): Promise<Cursor | undefined> {
+    const { syncPeers, speed, antiEntropy } = this.#deps;
+    // Leave a long catch-up to anti-entropy, which would download the same versions.
+    if (syncPeers().includes(peer) && !speed.isSlow(peer) && antiEntropy.hasSynced(peer))
+      await this.#follow(peer, []);
+    const cursor = await this.#cursorIn(peer);
+    return (await antiEntropy.hasSkipped(peer)) ? undefined : cursor;
+  }
+
+  async #cursorIn(peer: PeerId): Promise<Cursor | undefined> {
+    const [stored, own] = [await this.#deps.store.cursorFor(peer), this.#cursors.get(peer)];
+    return own && (!stored || (own.life === stored.life && own.n > stored.n)) ? own : stored;
+  }
+
   /** Reads a peer's feed up to its present end. @returns false if a version is still missing. */
   async #follow(peer: PeerId, spaceErrors: BzzzError[]): Promise<boolean> {
     const { store, direct, catchUp, clock } = this.#deps;
     const endMs = clock.now() + TIMEOUT_MS;
-    const [stored, own] = [await store.cursorFor(peer), this.#cursors.get(peer)];
-    let cursor = own && (!stored || (own.life === stored.life && own.n > stored.n)) ? own : stored;
+    let cursor = await this.#cursorIn(peer);
     let end: number | undefined;
     while (clock.now() < endMs) {
       const request = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: store.hash };
