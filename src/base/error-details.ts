@@ -22,6 +22,8 @@ type ClientDetails = {
   readonly stale?: boolean;
   /** The version exists, but no member has its content. */
   readonly lost?: boolean;
+  /** The version was dropped from the history. */
+  readonly dropped?: boolean;
   /** The host lacks a version that the client has seen. */
   readonly lagging?: boolean;
   /** An address of the host refused the connection, so the network works. */

@@ -234,6 +234,11 @@ export const LIMITS = {
   versionEveryMs: 5,
   /** The parents of one version, that is, the concurrent versions that it can merge. */
   versionParents: 64,
+  /** The range of a value's time to live. */
+  minTtlMs: 1_000,
+  maxTtlMs: 30 * 86_400_000,
+  /** The highest number of versions that an address can be set to keep. */
+  keptVersions: 1_000_000,
   /** The replication factor of DHT records. */
   replication: 5,
   /** A JSON request body. It must fit a hex-encoded message to sign. */

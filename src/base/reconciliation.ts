@@ -42,6 +42,11 @@ export const addToDigest = ({ count, total }: RangeDigest, id: string): RangeDig
   total: (total + BigInt(`0x${id}`)) % MODULUS,
 });
 
+export const removeFromDigest = ({ count, total }: RangeDigest, id: string): RangeDigest => ({
+  count: count - 1,
+  total: (total + MODULUS - BigInt(`0x${id}`)) % MODULUS,
+});
+
 /**
  * Hashes the ids of a range.
  * @param tag the domain of the hash, which names the set.

@@ -1,9 +1,10 @@
 /**
- * The settings for replicating versions (`sync.*`), retaining their contents (`versions.*`) and
+ * The settings for replicating versions (`sync.*`), dropping old ones (`versions.*`) and
  * looking up addresses (`resolver.*`).
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';
+import { LIMITS } from '../base/limits.ts';
 import { D, defaultsOf, defineSetting, M, optional, S, type ValuesOf } from '../base/setting.ts';
 import * as is from '../base/setting-values.ts';
 
@@ -19,18 +20,18 @@ export const UCXL_SETTINGS = {
   keepVersions: defineSetting(
     'versions.keep',
     'BZZZ_KEEP_VERSIONS',
-    optional(is.integer(1, 1_000_000)),
+    optional(is.integer(1, LIMITS.keptVersions)),
     undefined,
-    'Number of recent versions per address whose content this host keeps (all if unset)',
-    { live: true },
+    'Number of recent versions to keep per address, if every host sets it (all if unset)',
+    { live: true, shared: true },
   ),
   keepAge: defineSetting(
     'versions.keep_age',
     'BZZZ_KEEP_AGE',
     is.duration(S, 3_650 * D),
     90 * D,
-    'Also keep content newer than this age, as long as there is enough space',
-    { defaultText: '90d', live: true },
+    'Also keep versions newer than this age, as long as there is enough space',
+    { defaultText: '90d', live: true, shared: true },
   ),
   resolverBackend: defineSetting<Backend>(
     'resolver.backend',

@@ -20,6 +20,11 @@ export interface VersionMetadata {
   readonly type: string;
   /** Set on a deletion that purged the earlier versions. */
   readonly isPurge?: true;
+  readonly ttlMs?: number;
+  /** Set on the deletion that ended a time to live. */
+  readonly isExpiry?: true;
+  /** The number of versions that the address keeps. Only `find` sets it. */
+  readonly keep?: number | 'all';
 }
 
 /** A purged version, and the marker that purged it. */
@@ -45,15 +50,14 @@ export interface FoundVersion {
 export type FetchedContent = readonly [PeerId, Uint8Array] | 'absent' | 'unknown';
 
 export interface VersionReader {
-  /** @throws NOT_FOUND, TEMPORAL_OUT_OF_RANGE. */
+  /** @throws NOT_FOUND, TEMPORAL_OUT_OF_RANGE; GONE if the version was dropped. */
   find(address: ConcreteAddress): Promise<FoundVersion>;
   /** Reads a small content from this host's store. */
   content(pin: string): Promise<Uint8Array | undefined>;
   /** Fetches a small content from a peer. */
   fetchContent(pin: string): Promise<FetchedContent>;
   /**
-   * If the retention policy has deleted this content, returns a version that references the
-   * content.
+   * If this content was deleted without its versions, returns one of them.
    */
   prunedVersion(pin: string): Promise<VersionMetadata | undefined>;
   /** Returns undefined unless all versions that reference this content are purged. */

@@ -146,10 +146,10 @@ class FileExport {
     const { store, purges, contentRecords, self } = this.#records.files;
     await purges.settle();
     for (let n = 0; n < this.#end;) {
-      const batch = await readBatch(store, n, Math.min(BATCH_SIZE, this.#end - n));
-      if (batch.length === 0) yield this.#corrupt('a version record');
-      yield* this.#batch(batch);
-      n += Math.max(1, batch.length);
+      const { entries, next } = await readBatch(store, n, BATCH_SIZE, this.#end);
+      if (entries.length < next - n && !store.hasFloors) yield this.#corrupt('a version record');
+      yield* this.#batch(entries.map(([version]) => version));
+      n = next;
       await nextTurn();
     }
     // Content can exist without a version, for example if it was announced.
@@ -332,14 +332,14 @@ class FileExport {
     const found = new Map<string, Reference[]>();
     for (let n = 0; n < this.#end;) {
       this.#signal.throwIfAborted();
-      const batch = await readBatch(files.store, n, Math.min(BATCH_SIZE, this.#end - n));
-      for (const { at, seq, pin, author, timeMs } of batch) {
+      const { entries, next } = await readBatch(files.store, n, BATCH_SIZE, this.#end);
+      for (const [{ at, seq, pin, author, timeMs }] of entries) {
         if (pin === null || !content.blocks.describe(pin).isUnpinned) continue;
         const references = found.get(pin) ?? [];
         references.push({ at, seq, pin, author, timeMs });
         found.set(pin, references);
       }
-      n += Math.max(1, batch.length);
+      n = next;
       await nextTurn();
     }
     return found;

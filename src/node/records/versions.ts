@@ -17,15 +17,19 @@ import type { PeerSpace } from '../../dht/peer-space.ts';
 import { configurationsOf } from '../../roster/quorums.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
-import { mayWriteAs } from '../../ucxl/agents.ts';
+import { isShared, mayWriteAs } from '../../ucxl/agents.ts';
+import { parseSeries } from '../../ucxl/parse.ts';
 import { BallotStore } from '../../ucxl/versions/conditional/ballot-store.ts';
+import { Compactor } from '../../ucxl/versions/erase/compactor.ts';
 import { Eraser, type OtherCopies } from '../../ucxl/versions/erase/eraser.ts';
+import { Expiry } from '../../ucxl/versions/erase/expiry.ts';
 import { Purges } from '../../ucxl/versions/erase/purges.ts';
-import { type RetentionRule, VersionRetention } from '../../ucxl/versions/erase/retention.ts';
+import { VersionRetention } from '../../ucxl/versions/erase/retention.ts';
 import { Uploads } from '../../ucxl/versions/erase/uploads.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
 import { SyncState } from '../../ucxl/versions/quorum/sync-state.ts';
 import { ContentStore } from '../../ucxl/versions/store/content-store.ts';
+import { KEEP_ALL } from '../../ucxl/versions/store/floor.ts';
 import { VersionStore } from '../../ucxl/versions/store/store.ts';
 import { verifyVersions } from '../../ucxl/versions/store/version.ts';
 import { WantList } from '../../ucxl/versions/store/want-list.ts';
@@ -73,6 +77,7 @@ export async function openVersionStorage(
     contents,
     reserve,
     random,
+    clock,
     nextTurn,
     clusterId: roster.view.clusterId,
     get maxBytes() {
@@ -107,8 +112,7 @@ export interface VersionNetworkDeps extends Pick<MemberBackendsDeps, 'mayFallBac
   readonly refused: (by: PeerId, why: string) => void;
   /** Whether this host was restored from a backup and must not vote. */
   readonly mustAbstain: () => boolean;
-  /** Returns the retention rule for the content of old versions. */
-  readonly keep: () => RetentionRule;
+  readonly settings: LiveSettings;
   readonly blocks: Blocks;
   readonly peerSpace: PeerSpace;
   readonly copies: OtherCopies;
@@ -120,6 +124,7 @@ export interface VersionNetworkDeps extends Pick<MemberBackendsDeps, 'mayFallBac
 /** Call this before the network starts, because other hosts may send requests immediately. */
 export function createVersions(deps: VersionNetworkDeps) {
   const { storage, roster, signer, clock, log, direct, roundTrip, emit, refused, peerSpace } = deps;
+  const { settings, cautiousWallMs } = deps;
   const { clusterId } = roster.view;
   const consequence = { hybrid: 'writes that need a quorum will fail', real: 'writes will fail' };
   const degradedReason = (): string | undefined => versions.quotaError?.message;
@@ -146,6 +151,10 @@ export function createVersions(deps: VersionNetworkDeps) {
     refused,
     signer,
     roster: () => configurationsOf(roster.chain),
+    rule: () => ({
+      keep: settings.current.keepVersions ?? KEEP_ALL,
+      ageMs: settings.current.keepAge,
+    }),
     verifyAhead: verifyVersions,
     isObserver: (peer) =>
       (roster.view.members.get(peer) ?? roster.view.formerMembers.get(peer))?.role === 'observer',
@@ -159,6 +168,10 @@ export function createVersions(deps: VersionNetworkDeps) {
     },
   });
   choice.onChange(() => exchange.resume());
+  settings.onChange((now, before) => {
+    if (now.keepVersions !== before.keepVersions || now.keepAge !== before.keepAge)
+      exchange.resume();
+  });
   roster.onChange(() => exchange.transfer.wake());
   const writer = new VersionWriter({
     ...storage,
@@ -199,7 +212,8 @@ export function createVersions(deps: VersionNetworkDeps) {
     ...storage,
     eraser,
     uploads,
-    cautiousWallMs: deps.cautiousWallMs,
+    cautiousWallMs,
+    makeRoom: () => retention.makeRoom(),
     exchange,
     writer,
     peerSpace,
@@ -212,17 +226,44 @@ export function createVersions(deps: VersionNetworkDeps) {
     self: signer.peerId,
     nextTurn,
   });
-  const { own } = deps.blocks;
-  const retention = new VersionRetention({
+  const compactor: Compactor = new Compactor({
     ...storage,
     clock,
     log,
-    rule: deps.keep,
+    nextTurn,
     large: {
-      own: () => new Set(own.list().map(({ root }) => root)),
+      isWanted: (pin) => deps.blocks.own.isWanted(pin),
       unpin: (pin) => deps.blocks.unpin(pin),
       isStoring: () => versions.isStoring,
     },
   });
-  return { exchange, versions, sync, diskRollbacks, retention, eraser, uploads };
+  const mayWriteShared = (): boolean => roster.status === 'member' && !exchange.isObserver;
+  const retention: VersionRetention = new VersionRetention({
+    ...storage,
+    clock,
+    log,
+    compactor,
+    cautiousWallMs,
+    rules: exchange.rules,
+    mayWrite(at) {
+      const address = parseSeries(at);
+      return isShared(address) ? mayWriteShared() : mayWriteAs(signer.peerId, address.agent);
+    },
+    dropBelow: (at, seq) => versions.dropBelow(at, seq),
+  });
+  const expiry = new Expiry({
+    ...storage,
+    clock,
+    log,
+    expire: (value) => versions.expire(value),
+    turn() {
+      if (!mayWriteShared()) return -1;
+      const online = voters().filter(
+        (peer) => peer === signer.peerId || connected().includes(peer),
+      );
+      return online.includes(signer.peerId) ? online.indexOf(signer.peerId) : online.length;
+    },
+  });
+  const tasks = [exchange, compactor, retention, expiry, eraser, uploads];
+  return { exchange, versions, sync, diskRollbacks, eraser, uploads, compactor, tasks };
 }

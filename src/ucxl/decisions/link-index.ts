@@ -32,7 +32,7 @@ import { DECISION_TYPE, LINK_TYPES, type LinkType } from './names.ts';
 export interface LinkIndexDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
-  readonly store: Pick<VersionStore, 'incarnation' | 'offsetOf' | 'end' | 'feed' | 'latest'>;
+  readonly store: Pick<VersionStore, 'incarnation' | 'offsetOf' | 'end' | 'records' | 'latest'>;
   /** Reads the content whose hash the address gives. Returns undefined if it is unavailable. */
   readonly content: (
     address: ConcreteAddress,
@@ -178,8 +178,9 @@ export class LinkIndex {
   async #readFeed(): Promise<void> {
     const { kv, store, nextTurn } = this.#deps;
     for (let n = await this.#resumeOffset(); n < store.end;) {
-      const page = await readBatch(store, n, BATCH_SIZE);
-      n += Math.max(1, page.length);
+      const { entries, next } = await readBatch(store, n, BATCH_SIZE);
+      const page = entries.map(([version]) => version);
+      n = next;
       const batch = new WriteBatch(kv);
       for (const at of new Set(page.map((version) => version.at))) {
         const hasDecision = page.some((one) => one.at === at && one.type === DECISION_TYPE);

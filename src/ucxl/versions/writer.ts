@@ -9,6 +9,9 @@
  * write, local serialization is enough. At `ucxl://shared:...`, where all members may write, the
  * voters (the members that elect the leader) must choose the version first.
  *
+ * A write of a value that expires, or over one, also goes through the voters, because the deletion at
+ * the end of its time to live is conditional.
+ *
  * A write that requires a quorum first reads the heads of a majority, so that it outranks every
  * earlier one. If that read fails, nothing is stored, because the version could otherwise outrank a
  * write that the majority acknowledges later.
@@ -32,16 +35,26 @@ import { hasMajority } from '../../roster/tally.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
 import { type Conditions, requireConditions } from './conditional/conditions.ts';
+import {
+  type AddressState,
+  floorOfCompaction,
+  floorOfWrite,
+  type Keeping,
+} from './conditional/keeping.ts';
 import type { ProposeOptions } from './conditional/proposer.ts';
 import type { Purges } from './erase/purges.ts';
 import type { Exchange } from './exchange.ts';
 import { type ContentStore, chargeOf } from './store/content-store.ts';
+import { includes } from './store/floor.ts';
 import { latestVersion } from './store/mainline.ts';
+import { isExempt } from './store/quota.ts';
 import type { Content } from './store/rows.ts';
 import type { VersionStore } from './store/store.ts';
 import {
   areDuplicates,
   byRank,
+  competing,
+  DEFAULT_TYPE,
   signVersion,
   type Version,
   type VersionBody,
@@ -78,7 +91,7 @@ export interface VersionWriterDeps {
 /** The fields of a new version that the caller chooses. */
 export type VersionInput = Pick<
   VersionBody,
-  'pin' | 'size' | 'type' | 'request' | 'isPurge' | 'by'
+  'pin' | 'size' | 'type' | 'request' | 'isPurge' | 'isExpiry' | 'by'
 > & {
   /** The content, if it is small enough to be pushed with the version. `pin` is its hash. */
   readonly content?: Uint8Array;
@@ -86,7 +99,7 @@ export type VersionInput = Pick<
   readonly timeMs?: number;
 };
 
-export interface WriteOptions extends Conditions, Pick<ProposeOptions, 'beforeAccept'> {
+export interface WriteOptions extends Conditions, Keeping, Pick<ProposeOptions, 'beforeAccept'> {
   /**
    * The highest version number that the client has seen. This host first tries to fetch that
    * version, so that the new one follows it. This is best effort, since the version may be lost.
@@ -117,6 +130,11 @@ const STRAGGLER_WAIT_MS = 200;
 const READ_VALID_MS = 1_000;
 /** How long to keep pushing a version if the roster changed, or a member lacks its parents. */
 const REPEAT_MS = 2_000;
+
+/** How often a write tries again when the voters have chosen another version. */
+const MAX_VOTES = { conditional: 3, unconditional: 64 } as const;
+
+export const DELETION = { pin: null, size: 0, type: DEFAULT_TYPE } as const;
 
 /** The bytes that a typical version counts against its author's quota. */
 export const RECORD_BYTES = 1_100;
@@ -159,16 +177,68 @@ export class VersionWriter {
     const { isReplicated = exchange.replicates(at), readAtMs, beforeAccept } = options;
     if (readAtMs === undefined || clock.now() - readAtMs > READ_VALID_MS)
       await this.readMajority(address, options);
-    const needsReservation = options.ifVersion !== undefined && isShared(address);
     const vote = { isReplicated, sinceMs: clock.now(), beforeAccept };
     const committed = await this.#queue.run(at, async () => {
       if (isReplicated && options.optimistic !== true) await this.#admit(at, input, options);
-      return needsReservation
+      return isShared(address) && (await this.#needsVote(at, options))
         ? this.#voteAndCommit(at, input, options, vote)
         : this.#commit(at, input, options);
     });
     const outcome = await this.#replicate(committed, input.content, options, isReplicated);
     return { version: committed.version, ...outcome };
+  }
+
+  async #needsVote(
+    at: string,
+    { ifVersion, ttlMs, require: required }: WriteOptions,
+  ): Promise<boolean> {
+    const { store } = this.#deps;
+    if (ifVersion !== undefined) return true;
+    if (required !== 'quorum' || (ttlMs === undefined && !store.hasFloors)) return false;
+    // The voters choose no successor of conflicting versions.
+    const [latest, rival] = competing(await store.topHeads(at, LIMITS.versionParents));
+    return rival === undefined && (ttlMs ?? latest?.ttlMs) !== undefined;
+  }
+
+  /**
+   * Raises the floor of an address, or changes its `keep`, with a compaction record.
+   * @param first the oldest number to keep. @default by `keep`
+   * @returns undefined if that would change nothing.
+   * @throws the errors of `write`.
+   */
+  async compact(
+    at: string,
+    options: WriteOptions,
+    first?: number,
+  ): Promise<WriteResult | undefined> {
+    const { store, signer, clusterId, clock, exchange } = this.#deps;
+    const version = await this.#queue.run(at, async () => {
+      const state = await this.#stateOf(at);
+      const floor = floorOfCompaction(state, options, first);
+      const seq = state.heads[0]?.seq;
+      if (seq === undefined) return undefined;
+      // An earlier attempt may have stored its record only here.
+      const statements = await store.statementsOf(at);
+      const earlier = statements.find((one) => includes(one.floor, floor));
+      if (earlier !== undefined)
+        return earlier.isCompaction && first === undefined ? earlier : undefined;
+      this.#countWrite();
+      const body = { ...DELETION, at, seq, floor, parents: [], timeMs: clock.wallMs() };
+      const record = signVersion(signer, clusterId, { ...body, isCompaction: true });
+      await this.#add(record, DELETION);
+      return record;
+    });
+    if (version === undefined) return undefined;
+    const { isReplicated = exchange.replicates(at) } = options;
+    return { version, ...(await this.#replicate({ version }, undefined, options, isReplicated)) };
+  }
+
+  async #stateOf(at: string): Promise<AddressState> {
+    const { store } = this.#deps;
+    const history = await store.history(at);
+    const heads = await store.topHeads(at, LIMITS.versionParents);
+    // A floor must not cover a version without its ancestors.
+    return { heads, history: store.isIndexed ? history : { ...history, seen: [] } };
   }
 
   /**
@@ -235,11 +305,19 @@ export class VersionWriter {
     const { peerSpace, contents } = this.#deps;
     const { pin, content, request } = input;
     return peerSpace?.admit(needsOf(content), options.require, async ({ kind, reason }) => {
-      // A disk without room for replicas may have room for a deletion, and makes room for a purge.
-      if (reason === 'disk' && pin === null) return true;
+      // Members keep a reserve. A disk without room for replicas may have room for a deletion.
+      if (pin === null || (reason !== 'disk' && (await this.#replacesOlder(at, options))))
+        return true;
       if ((await this.earlierAttempt(request, at, input)) !== undefined) return true;
       return kind === 'small' && pin !== null && contents.has(pin);
     });
+  }
+
+  /** Whether a version that is written now drops an older one. */
+  async #replacesOlder(at: string, options: WriteOptions): Promise<boolean> {
+    const state = await this.#stateOf(at);
+    const floor = floorOfWrite(state, options);
+    return floor !== undefined && isExempt({ pin: '', floor }, state.history.floor);
   }
 
   async #commit(at: string, input: VersionInput, options: WriteOptions): Promise<Committed> {
@@ -258,7 +336,8 @@ export class VersionWriter {
     const { store, exchange } = this.#deps;
     // If the voters have other heads, the proposer stores them here. The next pass then sees those
     // heads, and finds either a conflict or an earlier attempt of this same request.
-    for (let attempt = 1; attempt <= 3; attempt++) {
+    const attempts = MAX_VOTES[options.ifVersion === undefined ? 'unconditional' : 'conditional'];
+    for (let attempt = 1; attempt <= attempts; attempt++) {
       const { version, isNew } = await this.#prepare(at, input, options);
       if (isNew) {
         await this.#requireStorable(version, input);
@@ -269,6 +348,8 @@ export class VersionWriter {
         if (voters !== undefined) return { version, voters };
         if (!(await store.has(version.id))) continue;
       }
+      // The voters cannot confirm a dropped version, but its successors show that it has won.
+      if (await store.isCovered(version)) return { version };
       await this.#restoreContent(version, input);
       return { version, voters: await exchange.proposer.reserveStored(version, vote) };
     }
@@ -289,8 +370,9 @@ export class VersionWriter {
   /** Checks the quotas before a vote, because a chosen version cannot be refused. */
   async #requireStorable(version: Version, { content }: VersionInput): Promise<void> {
     const { store, contents } = this.#deps;
-    const { pin, author } = version;
-    if (pin !== null && content !== undefined && !(await contents.accepts(pin, content, author)))
+    const { at, pin, author } = version;
+    const exempt = isExempt(version, await store.floorOf(at));
+    if (pin !== null && content && !(await contents.accepts(pin, content, author, exempt)))
       throw contents.quotaError(author);
     const admission = await store.check(version, 'own');
     if (admission.state === 'refused') throw admission.reason;
@@ -299,16 +381,23 @@ export class VersionWriter {
   /** Returns the version from an earlier attempt of the same request, or signs a new one. */
   async #prepare(at: string, input: VersionInput, options: WriteOptions) {
     // Read the heads first. An earlier attempt that arrives in between must not count as a rival.
-    const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
+    const state = await this.#stateOf(at);
+    const { heads } = state;
     const before = await this.requireSameWrite(input.request, at, input);
     if (before !== undefined) return { version: before, isNew: false };
     requireConditions(at, heads, options);
+    const floor = floorOfWrite(state, options);
     this.#countWrite();
     const parents = await this.#withMarkers(at, heads);
-    const { require: required, ifVersion, replaces } = options;
+    const { require: required, ifVersion, replaces, ttlMs } = options;
     // A write with a condition must not lose silently to a concurrent one.
     const isOrdered = required === 'quorum' && ifVersion === undefined && replaces === undefined;
-    return { version: this.#sign(at, input, parents, isOrdered), isNew: true };
+    const fields = {
+      ...(isOrdered && { isOrdered }),
+      ...(floor && { floor }),
+      ...(ttlMs && { ttlMs }),
+    };
+    return { version: this.#sign(at, input, parents, fields), isNew: true };
   }
 
   /** Adds the purge markers from which the heads do not descend. The latest version stays first. */
@@ -371,9 +460,14 @@ export class VersionWriter {
     );
   }
 
-  #sign(at: string, input: VersionInput, heads: readonly Version[], isOrdered: boolean): Version {
+  #sign(
+    at: string,
+    input: VersionInput,
+    heads: readonly Version[],
+    fields: Pick<VersionBody, 'isOrdered' | 'floor' | 'ttlMs'>,
+  ): Version {
     const { signer, clusterId, clock } = this.#deps;
-    const { pin, size, type, request, isPurge, by } = input;
+    const { pin, size, type, request, isPurge, isExpiry, by } = input;
     return signVersion(signer, clusterId, {
       at,
       pin,
@@ -385,7 +479,8 @@ export class VersionWriter {
       ...(request === undefined ? {} : { request }),
       ...(isPurge && { isPurge }),
       ...(by && { by }),
-      ...(isOrdered && { isOrdered }),
+      ...(isExpiry && { isExpiry }),
+      ...fields,
     });
   }
 
@@ -402,8 +497,10 @@ export class VersionWriter {
    * Stores the content when a request is retried. The version may have arrived here without its
    * content, from a host that has since gone offline.
    */
-  async #restoreContent({ pin, author }: Version, { content }: VersionInput): Promise<void> {
-    if (pin === null || content === undefined) return;
+  async #restoreContent(version: Version, { content }: VersionInput): Promise<void> {
+    const { pin, author } = version;
+    if (pin === null || content === undefined || (await this.#deps.store.isCovered(version)))
+      return;
     await this.#deps.contents.put([content], new Map([[pin, author]]));
   }
 
@@ -475,7 +572,7 @@ export class VersionWriter {
       ...outcome,
       version: version.seq,
     });
-    if (voters !== undefined && !isWon())
+    if (voters !== undefined && !isWon() && !(await this.#deps.store.isCovered(version)))
       throw await this.#unconfirmedError(version, confirmed, voters);
     if (required === undefined || meets(outcome.ack, required))
       return { ...outcome, ...refusalsField(refusals) };

@@ -179,7 +179,7 @@ export class Checker {
     const lost = [...durable].filter((id) => !ids.includes(id as VersionId));
     if (lost.length > 0) this.fail('A8', `${lost.length} versions are lost: ${lost[0]}`);
     for (const [i, { store }] of services.entries()) {
-      const others = (await store.ids(0, versions.length + 1)).sort();
+      const others = (await store.page(0, versions.length + 1)).ids.sort();
       if (others.join() !== ids.join()) this.fail('A5', `h${i + 1} and h1 have different versions`);
     }
     for (const [at, here] of Map.groupBy(versions, (version) => version.at)) {

@@ -113,6 +113,8 @@ export class Process implements DiskUser {
     const log = this.#logger();
     const voters = world.hosts.map(({ id }) => id);
     const exchange = new Exchange({
+      kv,
+      rule: () => ({ keep: 0, ageMs: 0 }),
       // No invariant may depend on the verdicts, so each host suspects the others in turn.
       speed: {
         isSlow: (peer) => peer !== host.id && peer === voters[(world.now >> 12) % voters.length],

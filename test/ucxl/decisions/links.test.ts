@@ -65,9 +65,9 @@ class World {
       get end() {
         return all.end;
       },
-      feed: (from: number) => {
+      records: (from: number, end?: number) => {
         this.read.push(from);
-        return all.feed(from);
+        return all.records(from, end);
       },
     };
     return new LinkIndex({

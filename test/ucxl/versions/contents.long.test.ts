@@ -1,5 +1,5 @@
 /**
- * Scalability tests for the want-list, the content store and retention, on a real disk with ten
+ * Scalability tests for the want-list and the content store, on a real disk with ten
  * times the usual number of contents.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -12,14 +12,10 @@ import type { VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { openStore, type Store } from '../../../src/storage/store.ts';
-import {
-  type RetentionDeps,
-  VersionRetention,
-} from '../../../src/ucxl/versions/erase/retention.ts';
 import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
 import type { Version } from '../../../src/ucxl/versions/store/version.ts';
 import { WantList, type WantListDeps } from '../../../src/ucxl/versions/store/want-list.ts';
-import { quietLogger, testClock, testSigner } from '../../support/world.ts';
+import { testSigner } from '../../support/world.ts';
 
 const COUNT = 100_000;
 const PART = COUNT / 10;
@@ -53,15 +49,15 @@ const versionOf = (n: number): Version => ({
 /** A synthetic feed of any length that uses no memory. */
 const feed = {
   end: 0,
-  async *feed(from: number) {
-    for (let n = from; n < feed.end; n++) yield versionOf(n);
+  async *records(from: number) {
+    for (let n = from; n < feed.end; n++) yield [versionOf(n), n] as const;
   },
   latest: async () => undefined,
   onAdded: () => () => {},
 } satisfies WantListDeps['store'];
 
-const open = async (name = 'versions') => {
-  const kv = disk.root.sub(name);
+const open = async () => {
+  const kv = disk.root.sub('versions');
   const contents = await ContentStore.open(kv);
   return { kv, contents, wantList: await WantList.open({ kv, store: feed, contents }) };
 };
@@ -111,61 +107,4 @@ it(`${COUNT} contents are listed as missing and stored, at constant speed and me
   console.log(`opened again in ${opening} ms`);
   expect(opening).toBeLessThan(2_000);
   for (const n of [0, COUNT - 1]) expect(await contents.get(contentPin(textOf(n)))).toBeDefined();
-}, 1_800_000);
-
-it(`all but 100 of ${COUNT} versions of one address are pruned at constant speed`, async () => {
-  const { kv, contents } = await open('one address');
-  const versionAt = (n: number): Version => ({
-    ...versionOf(n),
-    at: 'ucxl://shared:notes@lab:one/page',
-    seq: n + 1,
-    parents: n === 0 ? [] : [`${n - 1}` as VersionId],
-  });
-  let end = 0;
-  const store = {
-    onAdded: () => () => {},
-    at: async (n: number) => versionAt(n),
-    get end() {
-      return end;
-    },
-    async *feed(from: number) {
-      for (let n = from; n < end; n++) yield versionAt(n);
-    },
-    latest: async () => ({ ...versionAt(end - 1), open: 1 }),
-    version: async (id: VersionId) => versionAt(Number(id)),
-    async *withNumber(_at: string, seq: number) {
-      yield versionAt(seq - 1);
-    },
-    async *heads() {
-      yield versionAt(end - 1);
-    },
-  } satisfies RetentionDeps['store'];
-  const large = { own: () => new Set<string>(), unpin: async () => {}, isStoring: () => false };
-  const clock = testClock();
-  const retention = new VersionRetention({
-    kv,
-    store,
-    contents,
-    clock,
-    large,
-    log: quietLogger,
-    wantList: { scan: async () => {} },
-    rule: () => ({ versions: 100, ageMs: 1 }),
-  });
-  const before = memory();
-  const times: number[] = [];
-  while (end < COUNT) {
-    const texts = Array.from({ length: PART }, (_, i) => textOf(end + i));
-    for (let at = 0; at < PART; at += PER_REQUEST) {
-      const some = texts.slice(at, at + PER_REQUEST);
-      await contents.put(some, new Map(some.map((text) => [contentPin(text), author])));
-    }
-    end += PART;
-    times.push(await timed(() => retention.run()));
-  }
-  const grown = memory() - before;
-  console.log(`retention: ${Math.round(grown / 1_048_576)} MiB more`, times);
-  expect(contents.usage.bytes).toBeLessThan(101 * 1_024);
-  expect(times.at(-1)).toBeLessThan(5 * (times[0] ?? 0) + 1_000);
-  expect(grown).toBeLessThan(64 * 1_048_576);
 }, 1_800_000);

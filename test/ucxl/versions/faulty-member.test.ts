@@ -10,7 +10,6 @@ import { pause } from '../../../src/base/pause.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { VersionRetention } from '../../../src/ucxl/versions/erase/retention.ts';
 import {
   signVersion,
   type Version,
@@ -23,7 +22,6 @@ import { MemoryStore, rules } from '../support.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
 const { TOPICS } = wire;
-const DAY_MS = 86_400_000;
 const UNKNOWN_INCARNATION = '77'.repeat(16);
 const UNKNOWN_HASH = new Uint8Array(32).fill(7);
 const inventedId = (n: number) => `${n}`.padStart(64, '0') as VersionId;
@@ -159,7 +157,7 @@ describe('P3: responses during replication', () => {
   it("do not keep a host from fetching another member's versions", async () => {
     const { ann, ben, mallory, respond, offline } = await cluster();
     await offline(() => putText(ben, 'to be suppressed'));
-    respond(TOPICS.feed, feedOf(await ben.store.ids(0, 1), ben.store.incarnation));
+    respond(TOPICS.feed, feedOf((await ben.store.page(0, 1)).ids, ben.store.incarnation));
     await sync(ann, mallory);
     await sync(ann, ben);
     expect(ann.store.hash).toEqual(ben.store.hash);
@@ -290,54 +288,13 @@ describe('the quota for versions', () => {
   it('is bounded for an author whose versions an accomplice relays', async () => {
     const { ann, push } = await cluster({ maxBytes });
     await push(ann, batch(await testSigner('author'), 'relayed', 300));
-    expect(ann.store.usage.bytes).toBeLessThan(3 * (9 / 16) * maxBytes + 1_024);
+    // These versions are deletions, which may use twice the quota.
+    expect(ann.store.usage.bytes).toBeLessThan(2 * 3 * (9 / 16) * maxBytes + 1_024);
     await putText(ann, 'still possible');
   });
 });
 
 describe('the quota for contents', () => {
-  const retain = (lan: TestLan, host: TestHost) =>
-    new VersionRetention({
-      ...host,
-      clock: lan.clock,
-      log: quietLogger,
-      rule: () => ({ versions: 1, ageMs: DAY_MS }),
-      large: { own: () => new Set(), unpin: async () => {}, isStoring: () => false },
-    }).run();
-  /**
-   * Writes contents that are charged 1,000 bytes each.
-   * @returns their CIDs.
-   */
-  const fill = async (host: TestHost, count: number): Promise<string[]> => {
-    const texts = Array.from({ length: count }, (_, n) => `${host.name} ${n}`.padEnd(744));
-    for (const text of texts) await putText(host, text);
-    return texts.map(pinOf);
-  };
-  const countKept = async ({ contents }: TestHost, pins: readonly string[]) =>
-    (await Promise.all(pins.map((pin) => contents.has(pin)))).filter(Boolean).length;
-
-  it.each([
-    ['its share', 1],
-    ['the store', 35],
-  ])("evicts only the largest author's young contents when %s is nearly full", async (_, own) => {
-    const { lan, ann, mallory } = await cluster({ maxContentBytes: 100_000 });
-    const honest = await fill(ann, own);
-    const flood = await fill(mallory, 49);
-    await retain(lan, ann);
-    expect([await countKept(ann, honest), await countKept(ann, flood)]).toEqual([own, 1]);
-    lan.clock.advance(DAY_MS + 1);
-    await retain(lan, ann);
-    expect(await countKept(ann, honest)).toBe(0);
-  });
-
-  it('evicts young contents of all authors that have filled the store equally', async () => {
-    const { lan, ann } = await cluster({ maxContentBytes: 100_000 });
-    const pins: string[] = [];
-    for (const host of lan.hosts) pins.push(...(await fill(host, 28)));
-    await retain(lan, ann);
-    expect(await countKept(ann, pins)).toBe(1);
-  });
-
   it('does not charge an identity that the sender invented', async () => {
     const { lan, ann, mallory, push } = await cluster();
     const invented = await testSigner('invented');
@@ -347,14 +304,13 @@ describe('the quota for contents', () => {
     expect(ann.contents.usage.largest?.author).toBe(mallory.signer.peerId);
   });
 
-  it('does not charge an author again for a pruned content that a peer replays', async () => {
-    const { lan, ann, ben, push } = await cluster();
-    const { version } = await putText(ben, 'old');
+  it('does not charge an author again for a dropped content that a peer replays', async () => {
+    const { ann, ben, push } = await cluster();
+    const { version } = await putText(ben, 'old', { keep: 1 });
     await putText(ben, 'new');
-    lan.clock.advance(DAY_MS + 1);
-    await retain(lan, ann);
+    await ann.compactor.flush();
     const { bytes } = ann.contents.usage;
-    expect(wire.decodePushResponse(await push(ann, [version], ['old'])).taken).toEqual(['bare']);
+    expect(wire.decodePushResponse(await push(ann, [version], ['old'])).taken).toEqual(['known']);
     expect(ann.contents.usage.bytes).toBe(bytes);
   });
 });

@@ -76,7 +76,7 @@ it('with 16 writes in flight, each host makes at most 0.25 fsyncs per write', as
   expect(sizes.length / 160).toBeLessThanOrEqual(0.25);
 });
 
-it('a small write takes one message and one commit of 11 rows per host, and no later scan', async () => {
+it('a small write takes one message and one commit of 13 rows per host, and no later scan', async () => {
   const lan = new TestLan();
   const logs = { a: [] as string[], b: [] as string[] };
   const tableOf = (key: string): string => key.replace(/\/.*/, '');
@@ -97,8 +97,12 @@ it('a small write takes one message and one commit of 11 rows per host, and no l
   const sizes = pushSizes(lan, lan.hosts[1]!);
   await putText(lan.hosts[0]!, 'text');
   for (const { wantList } of lan.hosts) await wantList.scan();
-  const stored = ['read i', 'read a', 'read k', 'commit a b c f h i k o s total u'];
-  expect(logs).toEqual({ a: ['read a', ...stored], b: stored });
+  const latest = ['read a', 'read A'];
+  const stored = [...latest, 'read k', 'commit a b c f h i k m o s total u z'];
+  expect(logs).toEqual({
+    a: ['read m', ...latest, 'read m', 'read i', ...stored],
+    b: ['read i', 'read m', ...stored],
+  });
   expect(sizes).toEqual([1]);
 });
 

@@ -76,7 +76,7 @@ describe('a member that writes endlessly', () => {
     for (let n = 0; greedy.store.usage.part < 1; n++) await putText(greedy, `${n}`);
     await expect(putText(greedy, 'more')).rejects.toMatchObject({
       code: 'TOO_LARGE',
-      why: expect.stringMatching(/4 KiB.*never deleted/),
+      why: expect.stringMatching(/4 KiB/),
       hint: expect.stringMatching(/bzzz config set storage\.capacity SIZE.* on every host/),
     });
     const { end } = greedy.store;

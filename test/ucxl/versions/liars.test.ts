@@ -34,7 +34,7 @@ const INCARNATION = 'ab'.repeat(16);
 
 /** A feed that repeats known ids and never reaches its end. */
 const endless = async ({ store }: TestHost): Promise<() => DirectHandler> => {
-  const ids = await store.ids(0, 1);
+  const ids = (await store.page(0, 1)).ids;
   return () => async (_, body) => {
     const { from } = decodeFeedRequest(body);
     return encodeFeedPage({ life: INCARNATION, from, end: 1e9, hash: new Uint8Array(32), ids });
@@ -90,7 +90,7 @@ it('a member that never responds does not block shutdown', async () => {
 describe('a sync is aborted if a response goes back', () => {
   it('to the start of the feed', async () => {
     const { lan, host, liar, follow } = await partitioned();
-    const ids = await host.store.ids(0, 1);
+    const ids = (await host.store.page(0, 1)).ids;
     let incarnations = 0;
     lan.override(liar, TOPICS.feed, () => async () => {
       const incarnation = `${incarnations++}`.padStart(32, '0');
@@ -107,7 +107,7 @@ describe('a sync is aborted if a response goes back', () => {
 
   it('to ids that were already listed', async () => {
     const { lan, host, liar, follow } = await partitioned();
-    const [id] = await host.store.ids(0, 1);
+    const [id] = (await host.store.page(0, 1)).ids;
     const ids = Array.from({ length: MAX_IDS }, () => id as VersionId);
     lan.override(liar, TOPICS.ids, (honest) => async (from, body) => {
       const isForDigests = decodeListRequest(body).bytes.length === 0;

@@ -15,6 +15,7 @@ import { DEFAULT_QUOTAS } from '../../../src/dht/capacity.ts';
 import { type Configurations, currentOf } from '../../../src/roster/quorums.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
+import { Compactor } from '../../../src/ucxl/versions/erase/compactor.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
 import { Uploads } from '../../../src/ucxl/versions/erase/uploads.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
@@ -23,6 +24,7 @@ import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts'
 import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { verifyVersions } from '../../../src/ucxl/versions/store/version.ts';
 import { WantList } from '../../../src/ucxl/versions/store/want-list.ts';
+import type { RetentionRule } from '../../../src/ucxl/versions/sync/member-rules.ts';
 import { Versions, type VersionsDeps } from '../../../src/ucxl/versions/versions.ts';
 import {
   VersionWriter,
@@ -77,6 +79,7 @@ export interface TestHost {
   readonly purges: Purges;
   readonly exchange: Exchange;
   readonly writer: VersionWriter;
+  readonly compactor: Compactor;
   readonly refused: string[];
   readonly forks: (readonly [string, string])[];
   /** The peers whose disk rollback this host has detected. */
@@ -94,6 +97,8 @@ interface HostOptions {
   readonly isEnabled?: (at?: string) => boolean;
   /** See `ExchangeDeps.bufferBytes`. */
   readonly bufferBytes?: number;
+  /** The retention settings. */
+  readonly rule?: () => RetentionRule;
   /** The rate limit for local writes. */
   readonly rate?: Rate;
   /** Whether the host was restored from a backup. */
@@ -136,6 +141,7 @@ export class TestLan {
       rate,
       bufferBytes,
       reserve,
+      rule = () => ({ keep: 0, ageMs: 0 }),
     }: HostOptions = {},
   ): Promise<TestHost> {
     const signer = await testSigner(name);
@@ -151,6 +157,7 @@ export class TestLan {
       kv: disk,
       reserve,
       contents,
+      clock: this.clock,
       clusterId: CLUSTER,
       // Use a different seed for each start.
       random: testRandom(`${name} ${this.#starts++}`),
@@ -172,6 +179,8 @@ export class TestLan {
     const listeners = new Listeners<PeerId, [live: boolean]>();
     this.#listeners.set(self, listeners);
     const exchange = new Exchange({
+      kv: disk,
+      rule,
       clusterId: CLUSTER,
       store,
       contents,
@@ -228,7 +237,18 @@ export class TestLan {
     const kill = (): void => {
       lifecycle.isOver = true;
     };
-    const parts = { store, contents, wantList, ballots, purges, exchange, writer };
+    const large = { isWanted: () => false, unpin: async () => {}, isStoring: () => false };
+    const { clock } = this;
+    const compactor = new Compactor({
+      store,
+      contents,
+      purges,
+      large,
+      clock,
+      nextTurn,
+      log: quietLogger,
+    });
+    const parts = { store, contents, wantList, ballots, purges, exchange, writer, compactor };
     const host = { name, kv, kill, signer, ...parts, refused, forks, rollbacks };
     this.hosts.push(host);
     return host;
@@ -330,4 +350,9 @@ export function versionsOf(
     nextTurn,
     ...deps,
   });
+}
+
+/** Returns the numbers in the history of an address, with siblings. */
+export async function numbersOn({ store }: TestHost, at = PAGE): Promise<number[]> {
+  return (await Array.fromAsync(store.versionsOf(at, 0))).map(({ seq }) => seq);
 }

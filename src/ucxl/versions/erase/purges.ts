@@ -55,7 +55,7 @@ import {
 } from './stored-history.ts';
 
 export interface PurgesDeps extends HistoryDeps {
-  readonly store: HistoryDeps['store'] & Pick<VersionStore, 'end' | 'feed' | 'onAdded'>;
+  readonly store: HistoryDeps['store'] & Pick<VersionStore, 'end' | 'records' | 'onAdded'>;
   readonly contents: Pick<ContentStore, 'refuse'>;
 }
 
@@ -278,12 +278,21 @@ export class Purges {
     });
   }
 
+  /** Applies all purges before versions are dropped. @throws DISK_FAILED. */
+  beforeDrop(_versions: readonly Version[]): Promise<void> {
+    return this.settle();
+  }
+
+  /** Removes the rows of deleted versions. @throws DISK_FAILED. */
+  afterDelete(versions: readonly Version[]): Promise<void> {
+    const purged = versions.filter(({ at }) => this.#addresses.has(at));
+    return this.#deps.kv.batch(purged.map(({ id }) => ({ type: 'del', key: keys.version(id) })));
+  }
+
   /** Returns the next batch of versions with their offsets, and the offset after it. */
   async #feed(from: number, end: number) {
-    const limit = Math.min(BATCH_SIZE, end - from);
-    const batch = limit === 0 ? [] : await readBatch(this.#deps.store, from, limit);
-    const next = Math.min(end, from + Math.max(1, batch.length));
-    return [batch.map((version, i) => [version, from + i] as const), next] as const;
+    const { entries, next } = await readBatch(this.#deps.store, from, BATCH_SIZE, end);
+    return [entries, next] as const;
   }
 
   /** @returns whether the version is a marker, or may be covered by one. */

@@ -3,6 +3,7 @@
  * @module
  */
 import type { Address } from '../../address.ts';
+import { covers } from '../store/floor.ts';
 import { firstParents } from '../store/mainline.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
@@ -44,11 +45,12 @@ export async function readHistory(
     return { ...version, parents: [...new Set([listed, ...merged.map(({ id }) => id)])] };
   };
 
+  const floor = await store.floorOf(latest.at);
   const entries: HistoryEntry[] = [];
   for await (const version of firstParents(store, from, nextTurn)) {
     const siblings: Version[] = [];
     for await (const other of store.withNumber(version.at, version.seq, end)) {
-      if (other.id === version.id) continue;
+      if (other.id === version.id || covers(floor, other)) continue;
       const shown = await duplicates.canonical(other, view);
       if (shown.id === other.id) siblings.push(await withListedParents(other, true));
     }

@@ -4,13 +4,7 @@
  * @module
  */
 import type { ConcreteAddress } from '../../address.ts';
-import {
-  firstParents,
-  latestVersion,
-  Mainline,
-  outOfRange,
-  type ReadableVersions,
-} from '../store/mainline.ts';
+import { firstParents, latestVersion, Mainline, type ReadableVersions } from '../store/mainline.ts';
 import type { Version } from '../store/version.ts';
 
 export interface Navigation {
@@ -24,7 +18,7 @@ export interface Navigation {
  * @param from selects the starting version.
  * @param steps how many versions to move forwards, or backwards if negative.
  * @returns undefined if the address has no versions.
- * @throws TEMPORAL_OUT_OF_RANGE, with the range that exists.
+ * @throws TEMPORAL_OUT_OF_RANGE, with the range that exists; GONE for a dropped version.
  */
 export async function navigate(
   store: ReadableVersions,
@@ -36,12 +30,12 @@ export async function navigate(
   if (latest === undefined) return undefined;
   const mainline = new Mainline(store, latest, nextTurn);
   const start = await mainline.find(from.temporal, from.query.base);
-  if (start === undefined) throw outOfRange(from, latest);
+  if (start === undefined) throw await mainline.notFound(from);
   const highest = steps > 0 ? await mainline.withNumber(start.seq + steps) : start;
-  if (highest === undefined || start.seq + steps < 1) {
+  if (highest === undefined || start.seq + steps < (await mainline.first())) {
     const temporal = { form: steps > 0 ? 'forward' : 'back', n: Math.abs(steps) } as const;
     const query = { base: { form: 'version', n: start.seq } } as const;
-    throw outOfRange({ ...from, temporal, query }, latest);
+    throw await mainline.notFound({ ...from, temporal, query });
   }
   const later: Version[] = [];
   const earlier: Version[] = [];

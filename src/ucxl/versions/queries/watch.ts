@@ -64,7 +64,7 @@ export interface WatchDeps {
     | 'incarnation'
     | 'end'
     | 'offsetOf'
-    | 'feed'
+    | 'records'
     | 'onAdded'
     | 'latest'
     | 'heads'
@@ -203,10 +203,13 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   async *#replay(from: number, end: number): AsyncGenerator<WatchedVersion, void, undefined> {
     const { store, nextTurn, signal } = this.#deps;
     for (let n = from; n < end && !signal.aborted;) {
-      const batch = await readBatch(store, n, Math.min(BATCH_SIZE, end - n));
-      // Skip a corrupt version, or a resuming client would get stuck on it again.
-      if (batch.length === 0) this.#next = ++n;
-      for (const version of batch) yield* this.#emit(version, n++);
+      const { entries, next } = await readBatch(store, n, BATCH_SIZE, end);
+      for (const [version, offset] of entries) {
+        this.#next = offset;
+        yield* this.#emit(version, offset);
+      }
+      n = next;
+      this.#next = next;
       await nextTurn();
     }
   }

@@ -40,7 +40,7 @@ import { hasAll, QuorumReader, type ReadResult, type ReadScope } from './quorum-
 import { QuorumWrite, type QuorumWriteDeps } from './quorum-write.ts';
 
 export interface CatchUpDeps
-  extends Omit<PullReplicatorDeps, 'fetcher'>,
+  extends Omit<PullReplicatorDeps, 'fetcher' | 'rules'>,
     Omit<QuorumWriteDeps, 'direct'> {
   readonly isLearner: () => boolean;
   /** Without it, members that refuse a write-back count as offline. */
@@ -420,12 +420,14 @@ export class CatchUp {
       }
     };
     await want(heads);
+    const dropped = new Set<VersionId>();
     for (let request = 1; wanted.length > 0; request++) {
       const ids = wanted.slice(0, MAX_WANTS);
       // If a parent is missing too, older ancestors probably are, so request them in bulk.
       const past = request > 1 ? { past: true } : {};
       const response = await client.get({ ids, pins: [], ...past });
-      const versions = await verify(response.versions);
+      const versions = await verify(response);
+      for (const id of response.dropped ?? []) dropped.add(id);
       for (const version of versions) {
         received?.(version, client.peer);
         seen.add(version.id);
@@ -433,9 +435,10 @@ export class CatchUp {
       const covered = new Set([...ids.slice(0, response.done), ...versions.map(({ id }) => id)]);
       wanted = wanted.filter((id) => !covered.has(id));
       if (!versions.every((version) => buffer.add(version))) return [];
-      for (const { parents } of versions) {
-        await want(parents);
-        if (seen.size > MAX_BACKFILL_VERSIONS) return [];
+      for (const version of versions) {
+        if (!(await store.isCovered(version)) || version.isPurge)
+          await want(version.parents.filter((id) => !dropped.has(id)));
+        if (seen.size + dropped.size > MAX_BACKFILL_VERSIONS) return [];
       }
     }
     return add(buffer.versions(), client.peer);

@@ -26,6 +26,7 @@ import {
   encodeFeedRequest,
   encodeListRequest,
   type ListResponse,
+  nextOffset,
   TOPICS,
 } from '../sync/wire.ts';
 import type { CatchUp } from './catch-up.ts';
@@ -122,7 +123,6 @@ export class QuorumListing {
     const { store, direct, catchUp, clock } = this.#deps;
     const endMs = clock.now() + TIMEOUT_MS;
     let cursor = await this.#cursorIn(peer);
-    let end: number | undefined;
     while (clock.now() < endMs) {
       const request = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: store.hash };
       const body = encodeFeedRequest(request);
@@ -136,11 +136,11 @@ export class QuorumListing {
       // A page is empty at the end of the feed, or if both hosts have the same versions.
       cursor = {
         life: page.life,
-        n: page.ids.length === 0 ? page.end : page.from + page.ids.length,
+        n: page.ids.length === 0 ? page.end : nextOffset(page),
       };
       this.#cursors.set(peer, cursor);
-      end ??= page.end;
-      if (cursor.n >= end) return true;
+      // Not the first page's end: a version before that may since have been dropped for a later one.
+      if (cursor.n >= page.end) return true;
     }
     return false;
   }

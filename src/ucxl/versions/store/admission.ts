@@ -10,6 +10,10 @@
  * child of any duplicate supersedes all of them. The highest-ranked version of an address is its
  * *latest* version, even if that version was superseded through a duplicate.
  *
+ * A version needs its parents, unless a peer has reported that it dropped them, and a signed floor
+ * (floor.ts) confirms that versions were dropped. Such a version follows a *gap*. The heads that the
+ * floor covers are superseded by versions in the gap.
+ *
  * These rules depend only on the set of versions, so hosts with the same set agree regardless of
  * arrival order.
  * @module
@@ -18,10 +22,14 @@ import { z } from 'zod';
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import type { KeyValue } from '../../../base/ports.ts';
 import type { WriteBatch } from '../../../base/write-batch.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import type { VersionMetadata } from '../../version-reader.ts';
+import { covers, type Floor, firstKept, mergeFloors } from './floor.ts';
+import type { HistoryChanges } from './histories.ts';
 import { encodeFeedRow, rowKeys } from './rows.ts';
 import { byRank, type Rank, type Version } from './version.ts';
 
@@ -32,7 +40,8 @@ export type Admission =
    * is a duplicate that was stored before.
    */
   | { readonly state: 'added'; readonly forked?: Version; readonly copyOf?: Rank }
-  | { readonly state: 'known' }
+  /** `isDropped` means that a floor covers the version, so that its content is not needed. */
+  | { readonly state: 'known'; readonly isDropped?: true }
   /** A parent has not arrived yet, or this host does not know the author as a member yet. */
   | { readonly state: 'early' }
   | { readonly state: 'refused'; readonly reason: BzzzError };
@@ -64,7 +73,28 @@ export interface AdmissionContext {
   mayWrite(author: PeerId, address: Address): boolean | undefined;
   /** The caller stores the totals with the batch. */
   addToTotals(change: Totals): void;
+  readonly histories: HistoryChanges;
+  /** Whether a peer has reported that it dropped a version. */
+  isInGap(id: VersionId): boolean;
+  /** The floor that came with such reports for an address. */
+  reportedFloor(at: string): Floor | undefined;
+  /** The highest plausible number of a version that follows a gap. */
+  readonly maxSeq: number;
 }
+
+/** Honest hosts leave at most one compaction record each at an address. */
+const MAX_COMPACTIONS = LIMITS.rosterMembers;
+const EMPTY = new Uint8Array();
+
+/**
+ * Whether a version is no longer needed on a host whose latest version has this number. A purge marker
+ * stays, because a host that returns later must still erase the content.
+ */
+export const isDroppable = (
+  floor: Floor | undefined,
+  version: Version,
+  latestSeq: number,
+): boolean => version.seq < latestSeq && version.isPurge !== true && covers(floor, version);
 
 const ROW_BYTES = 8_192;
 const latestRow = z.strictObject({
@@ -91,6 +121,27 @@ export type Totals = z.output<typeof totalsRow>;
 
 export const readLatestRow = (row: Uint8Array): LatestRow =>
   decode('address index row', latestRow, row, ROW_BYTES);
+
+/** Returns the index entry for the latest version of an address. */
+export async function loadLatest(
+  rows: Pick<KeyValue, 'get'>,
+  address: Address,
+): Promise<LatestRow | undefined> {
+  const key = rowKeys.address(address);
+  const row = (await rows.get(key)) ?? (await rows.get(rowKeys.deleted(key)));
+  return row && readLatestRow(row);
+}
+
+/**
+ * Deleted addresses have their own key range, so that listings skip them. A row there is not removed
+ * when the address is written again, or a concurrent `loadLatest` could miss both rows.
+ */
+export function saveLatest(batch: WriteBatch, address: Address, row: LatestRow): void {
+  const key = rowKeys.address(address);
+  if (row.pin === null) batch.del(key);
+  batch.put(row.pin === null ? rowKeys.deleted(key) : key, encode(row));
+}
+
 /** Decodes a row of the request index, which maps a request id to the version that it created. */
 export const readRequestRow = (row: Uint8Array): Rank =>
   decode('request index row', requestRow, row, ROW_BYTES);
@@ -115,18 +166,120 @@ export async function admit(
   const address = tryParseAddress(version.at);
   if (address === undefined)
     return refused(`version from ${version.author} has an invalid address`);
-  const parents: Version[] = [];
-  for (const id of version.parents) {
-    const parent = await context.version(id);
-    if (parent === undefined) return { state: 'early' };
-    parents.push(parent);
-  }
-  const problem = checkParents(version, parents);
-  if (problem !== undefined) return refused(`version from ${version.author} ${problem}`);
+  const { histories } = context;
+  const { floor } = await histories.of(version.at);
+  const latest = await loadLatest(batch, address);
+  const isCovered = !version.isCompaction && isDroppable(floor, version, latest?.seq ?? 0);
+  const stated = mergeFloors(floor, version.floor);
+  const reported = mergeFloors(stated, context.reportedFloor(version.at));
+  const parents =
+    isCovered || version.isCompaction ? [] : await loadParents(version, reported, context);
+  if (parents === undefined) return { state: 'early' };
+  if (typeof parents === 'string') return refused(`version from ${version.author} ${parents}`);
   const allowed = context.mayWrite(version.author, address);
   if (allowed === undefined) return { state: 'early' };
   if (!allowed) return refused(`${version.author} is not allowed to write to ${version.at}`);
-  return new Insertion(batch, version, address, context).run(n, parents);
+  if (version.isCompaction) {
+    const { compactions } = await histories.of(version.at);
+    if (version.floor === undefined || version.pin !== null || version.isPurge)
+      return refused(`compaction record from ${version.author} is invalid`);
+    if (compactions.length >= MAX_COMPACTIONS) return { state: 'early' };
+  }
+  const history = await histories.edit(version.at);
+  if (isCovered) {
+    // Keep the row for a while, because the version may be a peer's head or the parent of one.
+    if ((await batch.get(rowKeys.dropped(version.id))) === undefined) {
+      batch.put(rowKeys.dropped(version.id), encodeFeedRow(version));
+      history.forgotten = Math.max(history.forgotten, version.seq);
+    }
+    return { state: 'known', isDropped: true };
+  }
+  const followsGap = !version.isCompaction && parents.length < version.parents.length;
+  if (followsGap) {
+    history.forgotten = Math.max(history.forgotten, Math.min(version.seq, firstKept(reported)) - 1);
+    history.missedUpTo = n + 1;
+  }
+  const raised = followsGap ? reported : stated;
+  if (raised !== undefined) {
+    history.floor = raised;
+    batch.put(rowKeys.due(version.at), EMPTY);
+  }
+  batch.put(rowKeys.feed(n), encodeFeedRow(version));
+  batch.put(rowKeys.id(version.id), encode(n));
+  if (version.isCompaction) history.compactions = [...history.compactions, version.id];
+  else await histories.add(version, n);
+  const admission = version.isCompaction
+    ? ({ state: 'added' } as const)
+    : await new Insertion(batch, version, address, context).run(n, parents, latest);
+  if (followsGap || version.isCompaction)
+    await removeCoveredHeads(batch, version.at, raised, context);
+  return admission;
+}
+
+/** @returns the parents that are not in a gap, undefined if one is missing, or else a problem. */
+async function loadParents(
+  version: Version,
+  floor: Floor | undefined,
+  context: AdmissionContext,
+): Promise<readonly Version[] | undefined | string> {
+  const { seq } = version;
+  const parents: Version[] = [];
+  for (const [i, id] of version.parents.entries()) {
+    const parent = await context.version(id);
+    // The first parent has the previous number. The others can have any lower one.
+    const mayBeDropped = firstKept(floor) >= (i === 0 ? Math.max(2, seq) : 2);
+    if (parent !== undefined) parents.push(parent);
+    else if (!mayBeDropped || !context.isInGap(id) || seq > context.maxSeq) return undefined;
+  }
+  return checkParents(version, parents) ?? parents;
+}
+
+/** The compactor would do this too, but until then readers would see a conflict. */
+async function removeCoveredHeads(
+  batch: WriteBatch,
+  at: string,
+  floor: Floor | undefined,
+  context: AdmissionContext,
+): Promise<void> {
+  const latest = await loadLatest(batch, parseSeries(at));
+  if (latest === undefined || latest.open === 1) return;
+  const heads: Version[] = [];
+  for await (const [, row] of batch.entries(rowKeys.headsOf(seriesId(at))))
+    if (heads.push(await context.versionAt(row)) === LIMITS.versionParents) break;
+  for (const head of heads)
+    if (head.seq < latest.seq && covers(floor, head))
+      context.addToTotals(await removeHead(batch, head));
+}
+
+/** Removes a version that is not the latest from the heads, if it is one. */
+async function removeHead(batch: WriteBatch, version: Version): Promise<Totals> {
+  const key = rowKeys.head(seriesId(version.at), version);
+  const address = (await batch.get(key)) && parseSeries(version.at);
+  const latest = address && (await loadLatest(batch, address));
+  if (address === undefined || latest === undefined) return { addresses: 0, conflicts: 0 };
+  batch.del(key);
+  saveLatest(batch, address, { ...latest, marked: latest.marked - 1, open: latest.open - 1 });
+  return { addresses: 0, conflicts: -Number(latest.open === 2) };
+}
+
+/** Removes a dropped version from the history and the heads of its address. */
+export function removeVersion(batch: WriteBatch, version: Version): Promise<Totals> {
+  batch.del(rowKeys.ranked(seriesId(version.at), version));
+  return removeHead(batch, version);
+}
+
+/** Removes the rows by which a retry finds a version. */
+export async function unindexRequest(batch: WriteBatch, version: Version): Promise<void> {
+  const { id, at, request } = version;
+  if (request === undefined) return;
+  const remove = async (key: string, read: (row: Uint8Array) => Rank): Promise<void> => {
+    const row = await batch.get(key);
+    if (row !== undefined && read(row).id === id) batch.del(key);
+  };
+  await remove(rowKeys.request(request), readRequestRow);
+  await remove(rowKeys.duplicates(version), readDuplicatesRow);
+  await remove(rowKeys.sharedRequest(request, at), readRequestRow);
+  await remove(rowKeys.sharedRequest(request, at, version), readRequestRow);
 }
 
 const refused = (message: string): Admission => ({
@@ -144,11 +297,15 @@ export function tryParseAddress(at: string): Address | undefined {
   }
 }
 
-/** Checks a version against its parents. Returns a description of the problem, if any. */
-function checkParents({ at, seq }: Version, parents: readonly Version[]): string | undefined {
-  if (parents.some((parent) => parent.at !== at)) return 'has a parent at a different address';
-  const [highest] = parents;
-  if (seq !== 1 + (highest?.seq ?? 0)) return `has number ${seq}, which is out of sequence`;
+/** Checks a version against its known parents. Returns a description of the problem, if any. */
+function checkParents(version: Version, parents: readonly Version[]): string | undefined {
+  const { at, seq } = version;
+  if (parents.some((parent) => parent.at !== at || parent.isCompaction))
+    return 'has a parent at a different address';
+  const next = 1 + (parents[0]?.seq ?? 0);
+  const hasFirst = parents[0]?.id === version.parents[0];
+  if (hasFirst ? seq !== next : seq < Math.max(2, next))
+    return `has number ${seq}, which is out of sequence`;
   const inOrder = parents.every((parent, i) => {
     const before = parents[i - 1];
     return before === undefined || byRank(before, parent) < 0;
@@ -175,18 +332,21 @@ class Insertion {
     this.#sid = seriesId(version.at);
   }
 
-  async run(n: number, parents: readonly Version[]): Promise<Admission> {
+  async run(
+    n: number,
+    parents: readonly Version[],
+    latest: LatestRow | undefined,
+  ): Promise<Admission> {
     const batch = this.#batch;
     const version = this.#version;
-    const row = await batch.get(rowKeys.address(this.#address));
-    const latest = row === undefined ? undefined : readLatestRow(row);
     const forked = await this.#findFork(latest);
     const offset = encode(n);
-    batch.put(rowKeys.feed(n), encodeFeedRow(version));
-    batch.put(rowKeys.id(version.id), offset);
     batch.put(rowKeys.ranked(this.#sid, version), offset);
     for (const parent of parents) await this.#supersede(parent);
-    const isHead = await this.#addToDuplicates();
+    const { floor } = await this.#context.histories.of(version.at);
+    // Only a purge marker is stored although it is covered.
+    const isCovered = version.seq < (latest?.seq ?? 0) && covers(floor, version);
+    const isHead = (await this.#addToDuplicates()) && !isCovered;
     if (isHead) {
       batch.put(rowKeys.head(this.#sid, version), offset);
       this.#headDelta++;
@@ -282,7 +442,6 @@ class Insertion {
 
   async #updateLatest(before: LatestRow | undefined, isHead: boolean): Promise<void> {
     const version = this.#version;
-    const key = rowKeys.address(this.#address);
     const marked = (before?.marked ?? 0) + this.#headDelta;
     const isHigher = before === undefined || byRank(version, before) < 0;
     const { at, id, seq, author, timeMs, pin, size, type } = isHigher ? version : before;
@@ -292,7 +451,10 @@ class Insertion {
         : (await this.#batch.get(rowKeys.head(this.#sid, { seq, id }))) !== undefined;
     const latest = { at, id, seq, author, timeMs, pin, size, type };
     const open = marked + (isMarked ? 0 : 1);
-    this.#batch.put(key, encode({ ...latest, marked, open }));
+    saveLatest(this.#batch, this.#address, { ...latest, marked, open });
+    if (isHigher && version.ttlMs !== undefined) this.#batch.put(rowKeys.expiring(at), EMPTY);
+    else if (isHigher && before && (await this.#batch.get(rowKeys.expiring(at))))
+      this.#batch.del(rowKeys.expiring(at));
     const conflicts = Number(open > 1) - Number((before?.open ?? 1) > 1);
     this.#context.addToTotals({ addresses: Number(before === undefined), conflicts });
   }

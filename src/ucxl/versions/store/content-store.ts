@@ -1,8 +1,8 @@
 /**
  * Content-addressed store for small version contents (up to 32 KiB), keyed by pin, which is the
  * content's CID. Every host stores all of them, so reads need no network. Each content counts
- * against the quota of its version's author. Nothing is evicted on demand: a full host refuses new
- * contents until the retention policy prunes (deletes) those of old versions.
+ * against the quota of its version's author. Nothing is evicted on demand: a content is deleted with
+ * the last version that has it (drops.ts), or by a purge.
  *
  * A content that arrives with its version is written in the version's own batch. A crash therefore
  * leaves both or neither, and a refused version leaves nothing.
@@ -14,7 +14,7 @@
  * | --- | --- |
  * | `c/<pin>` | the content |
  * | `k/<pin>` | its size, and the author who is charged for it |
- * | `g/<pin>` | tombstone of a pruned content: the feed offset of a version that references it |
+ * | `g/<pin>` | tombstone of a content that was deleted without its versions: the feed offset of a version that references it |
  * | `b/<author>` | the bytes charged to an author |
  * | `l/<pin>` | empty; marks a large content that this host stored only for versions |
  * @module
@@ -31,7 +31,7 @@ import { SerialQueue } from '../../../base/serial-queue.ts';
 import { WriteBatch } from '../../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../../dht/capacity.ts';
 import type { Room } from '../../../dht/peer-space.ts';
-import { authorsToEvict, contentRoom, fits, type QuotaUsage, quotaUsage } from './quota.ts';
+import { contentRoom, fits, MAKE_ROOM, type QuotaUsage, quotaUsage } from './quota.ts';
 import { readNumber, readUsage } from './rows.ts';
 
 export interface ContentStoreOptions {
@@ -53,7 +53,7 @@ const OVERHEAD = 256;
 const BATCH_SIZE = 256;
 
 /** The bytes that a content counts against its author's quota. */
-export const chargeOf = ({ length }: Uint8Array): number => length + OVERHEAD;
+export const chargeOf = ({ length }: { readonly length: number }): number => length + OVERHEAD;
 
 /** The key of a pruned content's tombstone. */
 export const tombstoneKey = (pin: string): string => `g/${pin}`;
@@ -98,22 +98,26 @@ export class ContentBatch extends WriteBatch {
   }
 
   /** Whether `addContent` would return anything but `over quota`. */
-  async accepts(pin: string, bytes: Uint8Array, by: PeerId): Promise<boolean> {
-    return this.#fits(bytes, by) || this.hasContent(pin);
+  async accepts(pin: string, bytes: Uint8Array, by: PeerId, isExempt = false): Promise<boolean> {
+    return this.#fits(bytes, by, isExempt) || this.hasContent(pin);
   }
 
   async hasContent(pin: string): Promise<boolean> {
     return (await this.get(keys.metadata(pin))) !== undefined;
   }
 
-  /** @param pin must be the hash of `bytes`. */
+  /**
+   * @param pin must be the hash of `bytes`.
+   * @param isExempt see `isExempt` in quota.ts.
+   */
   async addContent(
     pin: string,
     bytes: Uint8Array,
     by: PeerId,
+    isExempt = false,
   ): Promise<'added' | 'known' | 'over quota'> {
     if ((await this.get(keys.metadata(pin))) !== undefined) return 'known';
-    if (!this.#fits(bytes, by)) return 'over quota';
+    if (!this.#fits(bytes, by, isExempt)) return 'over quota';
     this.put(keys.content(pin), bytes);
     this.put(keys.metadata(pin), encode({ size: bytes.length, by }));
     if (this.mayHaveTombstones) this.del(keys.tombstone(pin));
@@ -135,12 +139,18 @@ export class ContentBatch extends WriteBatch {
     this.#charge(by, -size - OVERHEAD);
   }
 
+  /** Deletes a content that no version has, with its tombstone. */
+  async forgetContent(pin: string): Promise<void> {
+    if (this.mayHaveTombstones) this.del(keys.tombstone(pin));
+    await this.dropContent(pin, undefined);
+  }
+
   async isPruned(pin: string): Promise<boolean> {
     return (await this.get(keys.tombstone(pin))) !== undefined;
   }
 
-  #fits({ length }: Uint8Array, by: PeerId): boolean {
-    return fits(by, length + OVERHEAD, this.used, this.#maxBytes);
+  #fits({ length }: Uint8Array, by: PeerId, isExempt: boolean): boolean {
+    return fits(by, length + OVERHEAD, this.used, this.#maxBytes, isExempt);
   }
 
   #charge(by: PeerId, bytes: number): void {
@@ -204,8 +214,8 @@ export class ContentStore {
   }
 
   /**
-   * Whether this host stored a large content only for versions, so that the retention policy may
-   * delete it. False if this host already had the content or an operator has announced its pin,
+   * Whether this host stored a large content only for versions, so that it may be deleted
+   * with them. False if this host already had the content or an operator has announced its pin,
    * because others may then refer to that pin.
    */
   async isForVersions(pin: string): Promise<boolean> {
@@ -229,14 +239,6 @@ export class ContentStore {
 
   get usage(): QuotaUsage {
     return quotaUsage(this.#state.used, this.#maxBytes);
-  }
-
-  /**
-   * The authors that use more than their fair share of the capacity. Their contents may be pruned
-   * regardless of age.
-   */
-  get authorsToEvict(): ReadonlySet<PeerId> {
-    return authorsToEvict(this.#state.used, this.#maxBytes);
   }
 
   /**
@@ -328,8 +330,9 @@ export class ContentStore {
   }
 
   /** Whether the quota allows `author` this content. */
-  accepts(pin: string, bytes: Uint8Array, author: PeerId): Promise<boolean> {
-    return new ContentBatch(this.#kv, this.#state, this.#maxBytes).accepts(pin, bytes, author);
+  accepts(pin: string, bytes: Uint8Array, author: PeerId, isExempt = false): Promise<boolean> {
+    const batch = new ContentBatch(this.#kv, this.#state, this.#maxBytes);
+    return batch.accepts(pin, bytes, author, isExempt);
   }
 
   /** The error for a content of `author` that exceeds the quota. */
@@ -341,7 +344,7 @@ export class ContentStore {
         : 'the small content store on this host is full';
     return new BzzzError('TOO_LARGE', message, {
       why: `${this.usage.largest?.author ?? author} uses the most space`,
-      hint: 'raise storage.capacity, or set versions.keep, for example to 100, to prune the content of old versions on this host',
+      hint: MAKE_ROOM,
     });
   }
 }

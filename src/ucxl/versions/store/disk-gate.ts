@@ -1,7 +1,8 @@
 /**
  * Decides which versions and small contents a nearly full disk still accepts. A purge frees space,
  * so its marker may use the reserve, and so may the earlier versions without which it cannot be
- * stored. Any member can sign markers, so each has an allowance until the disk has room again.
+ * stored. A compaction record counts as a marker. Any member can sign markers, so each has an
+ * allowance until the disk has room again.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -73,9 +74,11 @@ export class DiskGate {
   }
 
   /** The member whose marker this version is, or may precede. */
-  #purgerOf({ at, seq, isPurge }: Version): PeerId | undefined {
+  #purgerOf({ at, seq, isPurge, isCompaction }: Version): PeerId | undefined {
     const marker = this.#markers.get(at);
-    return marker && seq < marker.seq + Number(isPurge === true) ? marker.author : undefined;
+    return marker && seq < marker.seq + Number(isPurge ?? isCompaction ?? false)
+      ? marker.author
+      : undefined;
   }
 
   #hasAllowance(member: PeerId): boolean {

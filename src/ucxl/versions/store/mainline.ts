@@ -3,7 +3,7 @@
  * version.
  *
  * Versions form a DAG, like Git commits. The *mainline* of an address is its first-parent history,
- * from the latest version back to the first, and contains each sequence number exactly once. When a
+ * from the latest version back to the first that is kept, and contains each sequence number exactly once. When a
  * partition heals, a different branch can become the mainline, so a number may then refer to a
  * different version. A pin (content CID) always refers to the same bytes.
  * @module
@@ -13,6 +13,7 @@ import { type Address, type ConcreteAddress, format, series } from '../../addres
 import type { BaseVersion, Temporal } from '../../temporal.ts';
 import { formatTemporal } from '../../temporal.ts';
 import type { LatestEntry } from './admission.ts';
+import { covers, type Floor, firstKept } from './floor.ts';
 import { missingVersion } from './rows.ts';
 import type { Rank, Version } from './version.ts';
 
@@ -21,12 +22,13 @@ export interface ReadableVersions {
   latest(address: Address): Promise<LatestEntry | undefined>;
   version(id: Version['id']): Promise<Version | undefined>;
   withNumber(at: string, seq: number): AsyncIterable<Version>;
+  floorOf(at: string): Promise<Floor | undefined>;
 }
 
 /**
  * @param latestId saves a read if the caller has already looked up the latest version.
  * @returns undefined if the address has no versions.
- * @throws TEMPORAL_OUT_OF_RANGE, with the range that exists.
+ * @throws the error of `Mainline.notFound`.
  */
 export async function findVersion(
   store: ReadableVersions,
@@ -36,11 +38,9 @@ export async function findVersion(
 ): Promise<Version | undefined> {
   const latest = await (latestId ? required(store, latestId) : latestVersion(store, address));
   if (latest === undefined) return undefined;
-  const found = await new Mainline(store, latest, nextTurn).find(
-    address.temporal,
-    address.query.base,
-  );
-  if (found === undefined) throw outOfRange(address, latest);
+  const mainline = new Mainline(store, latest, nextTurn);
+  const found = await mainline.find(address.temporal, address.query.base);
+  if (found === undefined) throw await mainline.notFound(address);
   return found;
 }
 
@@ -58,18 +58,25 @@ type NextTurn = () => Promise<void>;
 /** Versions read before yielding to the event loop. */
 const YIELD_EVERY = 256;
 
-/** Yields a version and its first-parent ancestors, in descending order. */
+/** Yields a version and its first-parent ancestors that are kept, in descending order. */
 export async function* firstParents(
-  store: Pick<ReadableVersions, 'version'>,
+  store: Pick<ReadableVersions, 'version' | 'floorOf'>,
   latest: Version,
   nextTurn: NextTurn,
 ): AsyncGenerator<Version> {
+  const floor = await store.floorOf(latest.at);
   let at: Version | undefined = latest;
   for (let n = 1; at !== undefined; n++) {
     yield at;
     if (n % YIELD_EVERY === 0) await nextTurn();
     const [parent]: readonly Version['id'][] = at.parents;
-    at = parent === undefined ? undefined : await required(store, parent);
+    if (parent === undefined) return;
+    const { seq }: Version = at;
+    at = await store.version(parent);
+    // The floor may have risen since it was read.
+    if (at === undefined && seq > firstKept(await store.floorOf(latest.at)))
+      throw missingVersion(parent);
+    if (at !== undefined && covers(floor, at)) return;
   }
 }
 
@@ -125,7 +132,7 @@ export class Mainline {
    * walks back from that version instead of from the latest.
    */
   async withNumber(n: number): Promise<Version | undefined> {
-    if (n < 1 || n > this.#latest.seq) return undefined;
+    if (n > this.#latest.seq || n < (await this.first())) return undefined;
     let from = this.#latest;
     for (let seq = n; seq < this.#latest.seq; seq++) {
       const id = this.#visited.get(seq);
@@ -139,6 +146,32 @@ export class Mainline {
       if (version.seq === n) return version;
     }
     return undefined;
+  }
+
+  /** The oldest number that is kept. */
+  async first(): Promise<number> {
+    const { at, seq } = this.#latest;
+    return Math.min(seq, firstKept(await this.#store.floorOf(at)));
+  }
+
+  /** The error for a selector that `find` did not find: GONE if it may mean a dropped version. */
+  async notFound(address: ConcreteAddress): Promise<BzzzError> {
+    const { temporal, query } = address;
+    const first = await this.first();
+    const base = query.base?.form === 'version' ? query.base.n : this.#latest.seq;
+    const distance = 'n' in temporal ? temporal.n : 0;
+    const wanted = { version: distance, back: base - distance, forward: base + distance };
+    const seq = temporal.form in wanted ? wanted[temporal.form as keyof typeof wanted] : 1;
+    if (seq < 1 || Math.min(seq, base) >= first) return outOfRange(address, this.#latest, first);
+    return new BzzzError(
+      'GONE',
+      `version ${formatTemporal(temporal)} of ${series(address)} is not kept`,
+      {
+        why: `the versions before ${first} were dropped`,
+        hint: `run \`bzzz history '${series(address)}'\` to list the versions`,
+        details: { dropped: true, first, last: this.#latest.seq },
+      },
+    );
   }
 
   async includes({ seq, id }: Rank): Promise<boolean> {
@@ -167,7 +200,7 @@ export class Mainline {
 }
 
 /** The error for an address that selects a version that does not exist. */
-export function outOfRange(address: ConcreteAddress, { seq, timeMs }: Version): BzzzError {
+function outOfRange(address: ConcreteAddress, { seq, timeMs }: Version, first: number): BzzzError {
   const { temporal } = address;
   const selector = formatTemporal(temporal);
   const at = series(address);
@@ -175,16 +208,19 @@ export function outOfRange(address: ConcreteAddress, { seq, timeMs }: Version): 
     return new BzzzError('TEMPORAL_OUT_OF_RANGE', `${at} did not exist at the specified time`, {
       why: `${seq === 1 ? 'the only version is' : `all ${seq} versions are`} newer than ${selector}`,
       hint: `run \`bzzz history '${at}'\` to list the versions and their timestamps`,
-      details: { first: 1, last: seq, newest: new Date(timeMs).toISOString() },
+      details: { first, last: seq, newest: new Date(timeMs).toISOString() },
     });
   }
   return new BzzzError(
     'TEMPORAL_OUT_OF_RANGE',
     `version ${selector} not found at ${format(address)}`,
     {
-      why: seq === 1 ? 'only version 1 exists' : `the available versions are 1 to ${seq}`,
+      why:
+        seq === first
+          ? `only version ${seq} exists`
+          : `the available versions are ${first} to ${seq}`,
       hint: `run \`bzzz history '${at}'\` to list the versions`,
-      details: { first: 1, last: seq },
+      details: { first, last: seq },
     },
   );
 }

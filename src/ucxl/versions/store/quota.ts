@@ -13,6 +13,9 @@
  * | a client of this host | one share | |
  * | the author's host | 9/8 of a share | an honest author stops before any peer refuses it |
  * | a third host | 9/8 of a share per member | a faulty author can fill each host separately |
+ *
+ * A full store must not block the writes that free it, or that keep a lock. These are *exempt*, and
+ * may use a reserve beyond the limits.
  * @module
  */
 
@@ -20,6 +23,8 @@ import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { sizeText } from '../../../base/size-text.ts';
 import type { Room } from '../../../dht/peer-space.ts';
+import { type Floor, firstKept } from './floor.ts';
+import type { Version } from './version.ts';
 
 /** Where a version came from: a local client, its author's host, or a third host. */
 export type Origin = 'own' | 'author' | 'others';
@@ -29,10 +34,27 @@ const TOTAL_LIMIT = { own: 1, author: 9 / 8, others: 3 / 2 } as const;
 /** One author's share, as a fraction of the capacity. */
 const SHARE = 1 / 2;
 /**
- * Once this fraction of a share or of the capacity is used, old contents are evicted regardless of
- * age.
+ * The limits for exempt writes, as multiples of the others. Each stored version can be followed by
+ * one deletion.
  */
-const NEARLY_FULL = 0.8;
+const RESERVE = { records: 2, small: 5 / 4 } as const;
+/**
+ * An address or a user may use this many times the room that is left. One of them can thus take
+ * most of an empty store, but each leaves a part of the room for the others.
+ */
+const FAIR_USE = { address: 6, user: 12 } as const;
+/** From this part of a quota on, hosts free what they may at once. It is below what `FAIR_USE` allows. */
+export const NEARLY_FULL = 0.8;
+
+export const MAKE_ROOM =
+  'drop old versions with `bzzz compact PATH --keep N`, or run `bzzz config set storage.capacity SIZE` with a larger size on every host';
+
+/**
+ * Whether a version is a deletion or a compaction record, or takes the place of an older version.
+ * @param before the floor of the address. Peers omit it, because theirs may already be higher.
+ */
+export const isExempt = ({ pin, floor }: Pick<Version, 'pin' | 'floor'>, before?: Floor): boolean =>
+  pin === null || firstKept(floor) > firstKept(before);
 
 /** Bytes used per author. */
 type Usage = ReadonlyMap<PeerId, number>;
@@ -77,7 +99,7 @@ function roomUpTo(factor: number, author: PeerId, used: Usage, maxBytes: number)
   };
 }
 
-/** Returns the space that is left for an author's small contents. */
+/** Returns the space that is left for an author's own writes. */
 export const contentRoom = (author: PeerId, used: Usage, maxBytes: number): Room =>
   roomUpTo(1, author, used, maxBytes);
 
@@ -86,22 +108,34 @@ export const recordRoom = (author: PeerId, used: Usage, maxBytes: number): Room 
   roomUpTo(TOTAL_LIMIT.author, author, used, maxBytes);
 
 /** Whether `bytes` more fit into both the author's share and the capacity. */
-export function fits(author: PeerId, bytes: number, used: Usage, maxBytes: number): boolean {
-  const share = SHARE * maxBytes;
-  return (used.get(author) ?? 0) + bytes <= share && totalUpTo(used, share) + bytes <= maxBytes;
+export function fits(
+  author: PeerId,
+  bytes: number,
+  used: Usage,
+  maxBytes: number,
+  isExempt = false,
+): boolean {
+  const { quota, capacity } = roomUpTo(isExempt ? RESERVE.small : 1, author, used, maxBytes);
+  return bytes <= Math.min(quota, capacity);
 }
 
 /**
- * Returns the authors whose contents may be evicted early. An author qualifies if it has nearly
- * used up its share. It also qualifies if capping all authors at its usage would leave the store
- * nearly full (max-min fairness).
+ * @param who the address or the user, as it appears in the message.
+ * @param bytes what it uses of a store that has `room` left.
+ * @returns the error for its next write, or undefined if that is allowed.
  */
-export function authorsToEvict(used: Usage, maxBytes: number): ReadonlySet<PeerId> {
-  const threshold = NEARLY_FULL * maxBytes;
-  const over = [...used].filter(
-    ([, bytes]) => bytes >= SHARE * threshold || totalUpTo(used, bytes) >= threshold,
-  );
-  return new Set(over.map(([author]) => author));
+export function fairUseError(
+  kind: keyof typeof FAIR_USE,
+  who: string,
+  bytes: number,
+  { quota, capacity }: Room,
+): BzzzError | undefined {
+  const left = Math.min(quota, capacity);
+  if (bytes <= FAIR_USE[kind] * left) return undefined;
+  return new BzzzError('TOO_LARGE', `${who} has reached its part of the storage quota`, {
+    why: `it uses ${sizeText(bytes)}, and the remaining ${sizeText(left)} are left for others`,
+    hint: MAKE_ROOM,
+  });
 }
 
 /** The inputs to a host's quota for version records. */
@@ -111,28 +145,26 @@ export interface RecordLimits {
   readonly members: number;
 }
 
-const RECORDS_STAY = 'every write, deletion and purge adds one, and they are never deleted';
-const RAISE_CAPACITY =
-  'run `bzzz config set storage.capacity SIZE` with a larger size on every host';
-
 /** @returns the error for a version record that exceeds the quota, or undefined if it fits. */
 export function recordQuotaError(
   author: PeerId,
   origin: Origin,
   used: Usage,
   { maxBytes, members }: RecordLimits,
+  isExempt = false,
 ): BzzzError | undefined {
   const share = SHARE * maxBytes;
-  if (totalUpTo(used, share) >= TOTAL_LIMIT[origin] * maxBytes) {
+  const factor = isExempt ? RESERVE.records : 1;
+  if (totalUpTo(used, factor * share) >= factor * TOTAL_LIMIT[origin] * maxBytes) {
     return new BzzzError('TOO_LARGE', 'the version store on this host is full', {
-      why: `all hosts together can use ${sizeText(maxBytes)} for version records; ${RECORDS_STAY}`,
-      hint: RAISE_CAPACITY,
+      why: `all hosts together can use ${sizeText(maxBytes)} for version records`,
+      hint: MAKE_ROOM,
     });
   }
   const shares = origin === 'others' ? members * TOTAL_LIMIT.author : TOTAL_LIMIT[origin];
-  if ((used.get(author) ?? 0) < shares * share) return undefined;
+  if ((used.get(author) ?? 0) < factor * shares * share) return undefined;
   return new BzzzError('TOO_LARGE', `${author} has reached its version storage quota`, {
-    why: `a single host can use ${sizeText(share)} for version records; ${RECORDS_STAY}`,
-    hint: `${RAISE_CAPACITY}; until then, write shared files through another host`,
+    why: `a single host can use ${sizeText(share)} for version records`,
+    hint: MAKE_ROOM,
   });
 }

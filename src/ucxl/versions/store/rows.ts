@@ -14,6 +14,15 @@
  * | `h/<series id>/<seq>/<id>` | n |
  * | `o/<series id>/<seq>/<id>` | n; for heads only, sorted highest first |
  * | `a/<project>/<task>/<agent>:<role>/<path>` | the latest version and the number of heads |
+ * | `A/<the same>` | the same if that version is a deletion; void while there is a row in `a/` |
+ * | `m/<series id>` | the summary of the history (histories.ts) |
+ * | `mu/<user>` | the bytes of a user's versions |
+ * | `z/r/<pin>/<n>` | empty; the version has this content |
+ * | `e/<address>` | empty; the latest version has a time to live |
+ * | `d/<address>` | empty; the address may have versions to drop |
+ * | `y/<id>` | a dropped version, until it is deleted (drops.ts) |
+ * | `holes` | the number of dropped versions; absent until the store has a floor |
+ * | `unindexed` | the range of offsets that `m/`, `mu/` and `z/r/` do not include yet |
  * | `r/<request>` | the highest-ranked version with that request id |
  * | `q/<hash>` | for a reused request id: like `r/`, per address and per address and content |
  * | `t/<hash>` | the highest of a set of duplicates, and whether any of them has a child |
@@ -22,6 +31,7 @@
  * | `runs` | the feed's incarnations, one per daemon start |
  * | `p/<peer>` | this host's cursor in the peer's feed |
  * | `pc/<peer>` | the last feed checkpoint that the peer signed |
+ * | `pk/<peer>` | the peer's retention settings |
  * | `pr/<peer>/<incarnation>` | empty; the peer proved a rollback of that incarnation |
  * | `total` | the number of addresses, and of addresses in conflict |
  * @module
@@ -48,6 +58,7 @@ const inverted = (id: string): string => {
 
 export const INCARNATIONS_KEY = 'runs';
 export const TOTALS_KEY = 'total';
+export const HOLES_KEY = 'holes';
 
 /** The fields of a version that identify its content. */
 export type Content = Pick<Version, 'pin' | 'type'>;
@@ -62,6 +73,15 @@ export const rowKeys = {
   head: (sid: string, { seq, id }: Rank) => `o/${sid}/${descending(seq)}/${inverted(id)}`,
   address: ({ agent, role, project, task, path }: Address) =>
     `a/${project}/${task}/${agent}:${role}/${path}`,
+  /** @param key from `address`, or a prefix of that. */
+  deleted: (key: string) => `A${key.slice(1)}`,
+  summary: (sid: string) => `m/${sid}`,
+  user: (name: string) => `mu/${name}`,
+  references: (pin: string) => `z/r/${pin}/`,
+  reference: (pin: string, n: number) => `z/r/${pin}/${padded(n)}`,
+  expiring: (at: string) => `e/${at}`,
+  due: (at: string) => `d/${at}`,
+  dropped: (id: VersionId | string) => `y/${id}`,
   request: (request: string) => `r/${request}`,
   sharedRequest: (request: string, at: string, content?: Content) => {
     const parts = [request, at, ...(content ? [content.pin ?? '', content.type] : [])];
@@ -73,6 +93,7 @@ export const rowKeys = {
   author: (peer: PeerId) => `u/${peer}`,
   cursor: (peer: PeerId) => `p/${peer}`,
   checkpoint: (peer: PeerId) => `pc/${peer}`,
+  retention: (peer: PeerId | string) => `pk/${peer}`,
   rollback: (peer: PeerId, incarnation: string) => `pr/${peer}/${incarnation}`,
 } as const;
 

@@ -4,7 +4,8 @@
  * one fsync (group commit), together with their small contents.
  *
  * The versions of an address form a DAG. A *head* is a version without children, and the *latest*
- * version is the one with the highest sequence number, with ties broken by id.
+ * version is the one with the highest sequence number, with ties broken by id. Dropped versions
+ * (drops.ts) leave holes in the feed, whose offsets are never used again.
  * @module
  */
 
@@ -14,11 +15,12 @@ import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import type { DiskReserve } from '../../../base/disk-reserve.ts';
-import { BzzzError } from '../../../base/errors.ts';
+import type { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { Listeners } from '../../../base/listeners.ts';
-import type { KeyValue, KeyValueOp, Random } from '../../../base/ports.ts';
+import type { Clock, KeyValue, KeyValueOp, Random } from '../../../base/ports.ts';
 import { type RangeDigests, rootHash } from '../../../base/reconciliation.ts';
+import { SingleFlight } from '../../../base/single-flight.ts';
 import { WriteBatch } from '../../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../../dht/capacity.ts';
 import type { Room } from '../../../dht/peer-space.ts';
@@ -29,6 +31,7 @@ import {
   type AdmissionContext,
   admit,
   type LatestEntry,
+  loadLatest,
   readLatestRow,
   readRequestRow,
   type Totals,
@@ -37,7 +40,16 @@ import {
 import type { Commit, ContentBatch, ContentStore } from './content-store.ts';
 import { CounterChanges, type Counters, loadCounters } from './counters.ts';
 import { type Demand, DiskGate } from './disk-gate.ts';
+import { Drops, type Edit } from './drops.ts';
 import { Duplicates } from './duplicates.ts';
+import { covers, type Floor, mergeFloors } from './floor.ts';
+import {
+  type History,
+  HistoryChanges,
+  loadHistory,
+  readHistoryRow,
+  type Size,
+} from './histories.ts';
 import {
   type Cursor,
   decodeIncarnations,
@@ -46,7 +58,11 @@ import {
   resumeOffset,
   withIncarnation,
 } from './incarnations.ts';
+import { indexNext, readUnindexed, type Unindexed } from './legacy.ts';
 import {
+  contentRoom,
+  fairUseError,
+  isExempt,
   type Origin,
   type QuotaUsage,
   quotaUsage,
@@ -64,15 +80,20 @@ import {
   readNumber,
   rowKeys,
 } from './rows.ts';
-import { type Rank, readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
+import { readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
 
 export interface VersionStoreDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
   /** Must use the same `kv`. */
-  readonly contents: Pick<ContentStore, 'transaction' | 'quotaError' | 'refuses'>;
+  readonly contents: Pick<
+    ContentStore,
+    'transaction' | 'quotaError' | 'refuses' | 'roomFor' | 'usage'
+  >;
   readonly clusterId: ClusterId;
   readonly random: Random;
+  /** Only an import may omit it. */
+  readonly clock?: Pick<Clock, 'now' | 'wallMs'>;
   readonly mayWrite: AdmissionContext['mayWrite'];
   /** The number of cluster members. */
   readonly memberCount: () => number;
@@ -85,6 +106,20 @@ export interface VersionStoreDeps {
 
 /** `lacksContent` marks a stored version whose content did not fit, or was deleted. */
 export type AddResult = Admission & { readonly lacksContent?: true };
+
+/** Explains why versions lack parents. */
+export interface Gaps {
+  /** The parents that were dropped. */
+  readonly parents: readonly VersionId[];
+  /** Versions and compaction records that state the floors of their addresses. */
+  readonly floors: readonly Version[];
+}
+
+export interface AddressSize {
+  readonly at: string;
+  readonly versions: number;
+  readonly bytes: number;
+}
 
 interface PendingWrite {
   readonly version: Version;
@@ -102,9 +137,18 @@ const BATCH_SIZE = 1_024;
 const YIELD_EVERY = 32;
 /** Size of the cache of recent versions, which are the likely parents of the next ones. */
 const RECENT_CACHE_SIZE = 1_024;
+/** The reports of gaps that are remembered until their versions are added. */
+const MAX_GAPS = 8_192;
+/**
+ * After a gap, a version's number cannot be checked, and a faulty member could use up the numbers of an
+ * address. They are bounded by the Unix time in ms, which grows faster than hosts may write. This is
+ * the bound for a host whose clock is not set.
+ */
+const MIN_MAX_SEQ = 1e12;
 
 export class VersionStore {
   readonly gate: DiskGate;
+  readonly drops: Drops;
   readonly #deps: VersionStoreDeps;
   readonly #incarnations: readonly Incarnation[];
   #counters: Counters;
@@ -113,6 +157,12 @@ export class VersionStore {
   /** An offset that `isFirstWithNumber` found, by `rowKeys.ofSeq`. It saves later siblings a scan. */
   readonly #earlierSiblings = new BoundedMap<string, number>(RECENT_CACHE_SIZE);
   readonly #listeners = new Listeners<Version, [n: number, hasContent: boolean]>();
+  readonly #gaps = new BoundedMap<VersionId, true>(MAX_GAPS);
+  readonly #reportedFloors = new BoundedMap<string, Floor>(MAX_GAPS);
+  /** The offsets of the last versions that followed a gap. */
+  readonly #afterGaps = new BoundedMap<number, true>(MAX_GAPS);
+  #unindexed: Unindexed;
+  readonly #indexing = new SingleFlight<'', void>();
   #pending: PendingWrite[] = [];
   #isWriting = false;
   /** The current or last group commit. */
@@ -129,7 +179,11 @@ export class VersionStore {
     deps: VersionStoreDeps,
     incarnations: readonly Incarnation[],
     counters: Counters,
+    unindexed: Unindexed,
   ) {
+    this.#unindexed = unindexed;
+    const now = (): number => deps.clock?.now() ?? 0;
+    this.drops = new Drops({ kv: deps.kv, now, store: this, edit: (work) => this.#edit(work) });
     this.#deps = deps;
     this.gate = new DiskGate(deps.reserve);
     this.#incarnations = incarnations;
@@ -161,9 +215,12 @@ export class VersionStore {
       row === undefined ? [] : decodeIncarnations(row),
       incarnation,
     );
+    const unindexed = await readUnindexed(kv, counters.end);
     // The incarnation must be durable before any peer learns its id.
     await kv.put(INCARNATIONS_KEY, encodeIncarnations(incarnations), { sync: true });
-    return new VersionStore(deps, incarnations, counters);
+    const store = new VersionStore(deps, incarnations, counters, unindexed);
+    await store.drops.load();
+    return store;
   }
 
   /** The random id of the current incarnation. */
@@ -178,9 +235,140 @@ export class VersionStore {
     return resumeOffset(this.#incarnations, this.#counters.end, cursor);
   }
 
-  /** The number of versions, which is also the feed offset of the next one. */
+  /** The feed offset of the next version. */
   get end(): number {
     return this.#counters.end;
+  }
+
+  /** The number of stored versions and compaction records. */
+  get count(): number {
+    return this.end - (this.#counters.holes ?? 0);
+  }
+
+  /** Whether any address has a floor. */
+  get hasFloors(): boolean {
+    return this.#counters.holes !== undefined;
+  }
+
+  get isIndexed(): boolean {
+    return this.#unindexed.next >= this.#unindexed.end;
+  }
+
+  /**
+   * Resolves once the summaries and `references` include all versions (legacy.ts).
+   * @throws DISK_FAILED.
+   */
+  async indexed(signal?: AbortSignal): Promise<void> {
+    const step = (): Promise<void> =>
+      this.#edit(async (edit) => {
+        const rest = await indexNext(this.#deps.kv, this, edit, this.#unindexed);
+        return () => {
+          this.#unindexed = rest;
+        };
+      });
+    while (!this.isIndexed && signal?.aborted !== true) {
+      await this.#indexing.run('', step);
+      await this.#deps.nextTurn();
+    }
+  }
+
+  history(at: string): Promise<Readonly<History>> {
+    return loadHistory(this.#deps.kv, at);
+  }
+
+  /** Yields the summaries of all addresses, in no useful order. */
+  async *histories(): AsyncGenerator<Readonly<History>> {
+    const { kv, nextTurn } = this.#deps;
+    let rows = 0;
+    for await (const [, row] of kv.entries(rowKeys.summary(''))) {
+      yield readHistoryRow(row);
+      if (++rows % BATCH_SIZE === 0) await nextTurn();
+    }
+  }
+
+  /** Returns the addresses whose versions take the most space. It reads a row for every address. */
+  async largest(limit: number): Promise<readonly AddressSize[]> {
+    const largest: AddressSize[] = [];
+    for await (const { at, versions, records, small } of this.histories()) {
+      const bytes = records + small;
+      if (bytes <= (largest[limit - 1]?.bytes ?? 0)) continue;
+      largest.push({ at, versions, bytes });
+      largest.sort((a, b) => b.bytes - a.bytes).splice(limit);
+    }
+    return largest;
+  }
+
+  async floorOf(at: string): Promise<Floor | undefined> {
+    return this.hasFloors ? (await this.history(at)).floor : undefined;
+  }
+
+  async isCovered(version: Version): Promise<boolean> {
+    return covers(await this.floorOf(version.at), version);
+  }
+
+  /** Returns the heads and the compaction records that state the floor of an address. */
+  async statementsOf(at: string): Promise<readonly Version[]> {
+    const { compactions } = await this.history(at);
+    const records = await Promise.all(compactions.map((id) => this.version(id)));
+    const all = [...(await this.topHeads(at, LIMITS.versionParents)), ...records];
+    return all.flatMap((one) => (one?.floor === undefined ? [] : one));
+  }
+
+  /** Returns what another host needs to add these versions without their dropped parents. */
+  async gapsOf(versions: readonly Version[]): Promise<Gaps> {
+    const parents: VersionId[] = [];
+    const floors = new Map<string, readonly Version[]>();
+    for (const { at, parents: ids } of this.hasFloors ? versions : []) {
+      for (const id of ids) {
+        if (await this.isLive(id)) continue;
+        parents.push(id);
+        if (!floors.has(at)) floors.set(at, await this.statementsOf(at));
+      }
+    }
+    return { parents, floors: [...floors.values()].flat() };
+  }
+
+  /** Lets the versions that are added next lack these parents. The caller verifies the signatures. */
+  noteGaps({ parents, floors }: Gaps): void {
+    for (const id of parents) this.#gaps.set(id, true);
+    for (const version of floors.filter((one) => this.#isAuthorized(one))) {
+      const floor = mergeFloors(this.#reportedFloors.get(version.at), version.floor);
+      if (floor !== undefined) this.#reportedFloors.set(version.at, floor);
+    }
+  }
+
+  /**
+   * Whether a reader that has followed the feed up to offset `from`, and now reads the version at
+   * offset `n`, has missed a dropped predecessor of that version.
+   */
+  async followsGap({ at, parents }: Version, n: number, from: number): Promise<boolean> {
+    const [parent] = parents;
+    if (!this.hasFloors || parent === undefined) return false;
+    if (this.#afterGaps.get(n) === true) return true;
+    if (from >= n && n >= (this.#incarnations.at(-1)?.from ?? 0)) return false;
+    return !(await this.isLive(parent)) && (await this.history(at)).missedUpTo > from;
+  }
+
+  /** Keeps every version and content until the result is disposed of. */
+  holdDrops(): Disposable {
+    return this.drops.hold();
+  }
+
+  /** Yields the feed offsets of the versions that have a content. See `indexed`. */
+  async *references(pin: string): AsyncGenerator<number> {
+    const prefix = rowKeys.references(pin);
+    for await (const [key] of this.#deps.kv.entries(prefix)) yield Number(key.slice(prefix.length));
+  }
+
+  async isReferenced(pin: string): Promise<boolean> {
+    for await (const _ of this.references(pin)) return true;
+    return false;
+  }
+
+  /** Yields the addresses whose latest version has a time to live. */
+  async *expiring(): AsyncGenerator<string> {
+    const prefix = rowKeys.expiring('');
+    for await (const [key] of this.#deps.kv.entries(prefix)) yield key.slice(prefix.length);
   }
 
   /** Decides which copy of a retried write clients see. */
@@ -239,7 +427,7 @@ export class VersionStore {
   }
 
   /**
-   * Subscribes to new versions. They are reported in feed order, once they are on disk.
+   * Subscribes to new versions, without compaction records. They are reported in feed order, once they are on disk.
    * `hasContent` is true if the version's content came with it and is stored too.
    */
   onAdded(listener: (version: Version, n: number, hasContent: boolean) => void): () => void {
@@ -259,7 +447,8 @@ export class VersionStore {
     demand: Demand = 'request',
   ): Promise<readonly AddResult[]> {
     for (const version of versions) {
-      if (version.isPurge === true && this.#isAuthorized(version)) this.gate.noteMarker(version);
+      if ((version.isPurge || version.isCompaction) && this.#isAuthorized(version))
+        this.gate.noteMarker(version);
     }
     const added = versions.map((version): AddResult | Promise<AddResult> => {
       const content = version.pin === null ? undefined : contents?.get(version.pin);
@@ -280,16 +469,81 @@ export class VersionStore {
    * @throws DISK_FAILED.
    */
   async check(version: Version, origin: Origin): Promise<Admission> {
-    const { kv, mayWrite, reserve } = this.#deps;
+    const { kv, reserve } = this.#deps;
+    const batch = new WriteBatch(kv);
+    const histories = new HistoryChanges(batch);
     const reason =
-      recordQuotaError(version.author, origin, this.#counters.used, this.limits) ??
+      (await this.#quotaError(version, origin, this.#counters.used, histories)) ??
       reserve?.refusal('request', 2 * LIMITS.contentBytes);
     if (reason !== undefined) return { state: 'refused', reason };
-    return admit(new WriteBatch(kv), version, this.end, {
+    return admit(
+      batch,
+      version,
+      this.end,
+      this.#context(batch, histories, () => {}),
+    );
+  }
+
+  /** @param built the versions that the batch has added. */
+  #context(
+    batch: WriteBatch,
+    histories: HistoryChanges,
+    addToTotals: AdmissionContext['addToTotals'],
+    built?: ReadonlyMap<VersionId, Version>,
+  ): AdmissionContext {
+    const { mayWrite, clock } = this.#deps;
+    return {
       mayWrite,
-      addToTotals: () => {},
-      version: async (id) => this.#recent.get(id) ?? this.#parent(id, kv),
-      versionAt: (row) => this.at(readNumber(row)),
+      histories,
+      addToTotals,
+      version: async (id) => built?.get(id) ?? this.#recent.get(id) ?? this.#parent(id, batch),
+      versionAt: (row) => this.#versionAt(readNumber(row), batch),
+      isInGap: (id) => this.#gaps.get(id) === true,
+      reportedFloor: (at) => this.#reportedFloors.get(at),
+      maxSeq: Math.max(MIN_MAX_SEQ, clock?.wallMs() ?? Number.MAX_SAFE_INTEGER),
+    };
+  }
+
+  /** The error for a version that exceeds a quota, apart from its author's quota for contents. */
+  async #quotaError(
+    version: Version,
+    origin: Origin,
+    used: Counters['used'],
+    histories: HistoryChanges,
+  ): Promise<BzzzError | undefined> {
+    const { at, author, by, size } = version;
+    const { contents } = this.#deps;
+    const { limits } = this;
+    const history = origin === 'own' ? await histories.of(at) : undefined;
+    const exempt = isExempt(version, history?.floor);
+    const error = recordQuotaError(author, origin, used, limits, exempt);
+    if (error !== undefined || exempt || history === undefined) return error;
+    const room = contentRoom(author, used, limits.maxBytes);
+    const check = (kind: 'address' | 'user', who: string, { records, small }: Size) =>
+      fairUseError(kind, who, records, room) ??
+      (size > LIMITS.contentBytes
+        ? undefined
+        : fairUseError(kind, who, Math.min(small, contents.usage.bytes), contents.roomFor(author)));
+    return (
+      check('address', at, history) ??
+      (by === undefined ? undefined : check('user', `user ${by}`, await histories.ofUser(by)))
+    );
+  }
+
+  /** Commits changes that add no version. See `DropsDeps.edit`. */
+  #edit(work: (edit: Edit) => Promise<() => void>): Promise<void> {
+    return this.#deps.contents.transaction(async (batch, commit) => {
+      if (this.#needsReload) await this.#reload();
+      const counters = new CounterChanges(this.#counters);
+      const histories = new HistoryChanges(batch);
+      const done = await work({ batch, counters, histories });
+      histories.write();
+      counters.writeTo(batch);
+      this.#needsReload = true;
+      await commit();
+      this.#needsReload = false;
+      counters.apply();
+      done();
     });
   }
 
@@ -337,13 +591,15 @@ export class VersionStore {
     });
     const first = this.end;
     const counters = await loadCounters(this.#deps.kv);
-    const found: Version[] = [];
-    for (let n = first; n < counters.end; n++) found.push(await this.at(n));
+    const found = await Array.fromAsync(this.records(first, counters.end));
+    this.#unindexed = await readUnindexed(this.#deps.kv, counters.end);
+    await this.drops.load();
     this.#counters = counters;
     this.#duplicates = this.#newDuplicates();
     this.#recent = new BoundedMap(RECENT_CACHE_SIZE);
     this.#needsReload = false;
-    for (const [i, version] of found.entries()) this.#listeners.emit(version, first + i, false);
+    for (const [version, n] of found)
+      if (!version.isCompaction) this.#listeners.emit(version, n, false);
   }
 
   async #addGroup(
@@ -351,65 +607,74 @@ export class VersionStore {
     batch: ContentBatch,
     commit: Commit,
   ): Promise<readonly AddResult[]> {
-    const { mayWrite, nextTurn } = this.#deps;
-    const limits = this.limits;
+    const { nextTurn } = this.#deps;
     if (this.#needsReload) await this.#reload();
     const built = new Map<VersionId, Version>();
     const changes = new CounterChanges(this.#counters);
-    const rows: AdmissionContext = {
-      mayWrite,
-      addToTotals: (change) => changes.addToTotals(change),
-      version: async (id) => built.get(id) ?? this.#recent.get(id) ?? this.#parent(id, batch),
-      versionAt: (row) => this.#versionAt(readNumber(row), batch),
-    };
-    const added: (readonly [Version, hasContent: boolean, copyOf: Rank | undefined])[] = [];
+    const histories = new HistoryChanges(batch);
+    const rows = this.#context(batch, histories, (change) => changes.addToTotals(change), built);
+    /** What must follow the commit, in feed order. */
+    const effects: (() => void)[] = [];
     const admissions: AddResult[] = [];
     for (const [i, write] of group.entries()) {
       const { version, origin, content } = write;
       if (i % YIELD_EVERY === YIELD_EVERY - 1) await nextTurn();
       if (this.#corrupt.delete(version.id)) await repair(version, batch);
       const quotaError =
-        (await this.#contentQuotaError(write, batch)) ??
-        recordQuotaError(version.author, origin, changes.used, limits);
+        (await this.#contentQuotaError(write, batch, histories)) ??
+        (await this.#quotaError(version, origin, changes.used, histories));
       const admission: Admission =
         quotaError === undefined
           ? await admit(batch, version, changes.end, rows)
           : { state: 'refused', reason: quotaError };
       const lacksContent = await this.#addContent(write, admission, batch);
       admissions.push(lacksContent ? { ...admission, lacksContent } : admission);
+      if (admission.state === 'known' && admission.isDropped)
+        effects.push(() => this.drops.noteDropped(version));
       if (admission.state !== 'added') continue;
-      added.push([version, content !== undefined && !lacksContent, admission.copyOf]);
+      const n = changes.end;
+      const { floor, missedUpTo } = await histories.of(version.at);
+      if (floor !== undefined) changes.holes ??= 0;
+      effects.push(() => {
+        if (floor !== undefined) this.drops.noteAdded(version);
+        if (version.isCompaction) return;
+        if (missedUpTo > n) this.#afterGaps.set(n, true);
+        if (admission.copyOf) this.#duplicates.noteCopy(version, n, admission.copyOf);
+        this.#recent.set(version.id, version);
+        this.#listeners.emit(version, n, content !== undefined && !lacksContent);
+      });
       built.set(version.id, version);
       changes.addVersion(version);
     }
     if (batch.isEmpty) return admissions;
+    histories.write();
     changes.writeTo(batch);
     await commit({ sync: true, immediate: true });
-    const first = this.end;
     changes.apply();
-    for (const [i, [version, hasContent, copyOf]] of added.entries()) {
-      if (copyOf !== undefined) this.#duplicates.noteCopy(version, first + i, copyOf);
-      this.#recent.set(version.id, version);
-      this.#listeners.emit(version, first + i, hasContent);
-    }
+    for (const effect of effects) effect();
     return admissions;
   }
 
   async #contentQuotaError(
-    { version: { pin, author }, origin, content }: PendingWrite,
+    { version, origin, content }: PendingWrite,
     batch: ContentBatch,
+    histories: HistoryChanges,
   ): Promise<BzzzError | undefined> {
+    const { at, pin, author } = version;
     if (origin !== 'own' || pin === null || content === undefined) return undefined;
-    const isAccepted = await batch.accepts(pin, content, author);
+    const exempt = isExempt(version, (await histories.of(at)).floor);
+    const isAccepted = await batch.accepts(pin, content, author, exempt);
     return isAccepted ? undefined : this.#deps.contents.quotaError(author);
   }
 
   /** Adds the content of a stored version to the batch. @returns true if it was left out. */
   async #addContent(
     { version, content, isContentDeclined }: PendingWrite,
-    { state }: Admission,
+    admission: Admission,
     batch: ContentBatch,
   ): Promise<boolean> {
+    if ('isDropped' in admission) return false;
+    const { state } = admission;
     const { pin, author } = version;
     if (pin === null || state === 'early' || state === 'refused') return false;
     if (state === 'known' && (await this.#deps.contents.refuses(pin))) return true;
@@ -417,7 +682,8 @@ export class VersionStore {
     if (state === 'known' && ((await batch.isPruned(pin)) || !this.#isAuthorized(version)))
       return true;
     if (isContentDeclined) return !(await batch.hasContent(pin));
-    return content !== undefined && (await batch.addContent(pin, content, author)) === 'over quota';
+    if (content === undefined) return false;
+    return (await batch.addContent(pin, content, author, isExempt(version))) === 'over quota';
   }
 
   /**
@@ -435,26 +701,24 @@ export class VersionStore {
   }
 
   /**
-   * Returns undefined if this host does not have the version.
+   * Returns undefined if this host does not have the version. It may have been dropped recently.
    * @throws DISK_FAILED.
    */
   version(id: VersionId): Promise<Version | undefined> {
     return this.#version(id, this.#deps.kv);
   }
 
-  /**
-   * Returns the signed record without decoding it.
-   * @throws DISK_FAILED.
-   */
-  async envelope(id: VersionId): Promise<Uint8Array | undefined> {
-    const { kv } = this.#deps;
-    const n = await kv.get(rowKeys.id(id));
-    return n === undefined ? undefined : (await this.#row(readNumber(n), kv)).envelope;
+  async #version(id: VersionId, rows: Pick<KeyValue, 'get'>): Promise<Version | undefined> {
+    const stored = await this.#stored(id, rows);
+    return stored && readStoredVersion(this.#deps.clusterId, stored);
   }
 
-  async #version(id: VersionId, rows: Pick<KeyValue, 'get'>): Promise<Version | undefined> {
-    const row = await rows.get(rowKeys.id(id));
-    return row === undefined ? undefined : this.#versionAt(readNumber(row), rows);
+  async #stored(id: VersionId, rows: Pick<KeyValue, 'get'>): Promise<StoredEnvelope | undefined> {
+    const offset = await rows.get(rowKeys.id(id));
+    const live = offset && (await rows.get(rowKeys.feed(readNumber(offset))));
+    const row = live ?? (await rows.get(rowKeys.dropped(id)));
+    if (row === undefined && offset !== undefined) throw missingVersion(readNumber(offset));
+    return row && decodeFeedRow(row);
   }
 
   async #versionAt(n: number, rows: Pick<KeyValue, 'get'>): Promise<Version> {
@@ -469,7 +733,7 @@ export class VersionStore {
 
   /**
    * Returns the version at feed offset `n`.
-   * @throws STORE_CORRUPT if it is missing.
+   * @throws STORE_CORRUPT if it is missing, which includes that it was dropped.
    */
   at(n: number): Promise<Version> {
     return this.#versionAt(n, this.#deps.kv);
@@ -477,38 +741,38 @@ export class VersionStore {
 
   /** Yields versions in arrival order, starting at offset `from`. */
   async *feed(from: number): AsyncGenerator<Version> {
-    for await (const row of this.#feedRows(from)) {
-      yield readStoredVersion(this.#deps.clusterId, row);
+    for await (const [version] of this.records(from)) if (!version.isCompaction) yield version;
+  }
+
+  /** Like `feed`, with compaction records and offsets. Corrupt rows are skipped. */
+  async *records(from: number, end = this.end): AsyncGenerator<FeedEntry> {
+    for await (const [row, n] of this.#feedRows(from, end)) {
+      const version = readIntact(this.#deps.clusterId, row);
+      if (version !== undefined) yield [version, n];
     }
   }
 
-  /** Like `feed`, but returns only the ids. */
-  async ids(from: number, limit: number): Promise<VersionId[]> {
+  /** Like `records`, but returns only the ids, and the offset at which to continue. */
+  async page(from: number, limit: number): Promise<{ ids: VersionId[]; next: number }> {
+    const { end } = this;
     const ids: VersionId[] = [];
-    for await (const { id } of this.#feedRows(from)) {
-      ids.push(id);
-      if (ids.length === limit) break;
-    }
-    return ids;
+    for await (const [{ id }, n] of this.#feedRows(from, end))
+      if (ids.push(id) === limit) return { ids, next: n + 1 };
+    return { ids, next: end };
   }
 
-  async *#feedRows(from: number): AsyncGenerator<StoredEnvelope> {
-    const end = this.#counters.end;
-    let n = from;
-    if (n >= end) return;
-    for await (const [key, row] of this.#deps.kv.entries('f/', rowKeys.feed(n))) {
-      if (key !== rowKeys.feed(n)) break;
-      n++;
-      yield decodeFeedRow(row);
-      if (n === end) return;
+  async *#feedRows(from: number, end: number): AsyncGenerator<readonly [StoredEnvelope, number]> {
+    if (from >= end) return;
+    for await (const [key, row] of this.#deps.kv.entries('f/', rowKeys.feed(from))) {
+      const n = Number(key.slice(2));
+      if (n < end) yield [decodeFeedRow(row), n];
+      if (n >= end - 1) return;
     }
-    throw missingVersion(n);
   }
 
   /** Returns the index entry for the latest version of an address. */
-  async latest(address: Address): Promise<LatestEntry | undefined> {
-    const row = await this.#deps.kv.get(rowKeys.address(address));
-    return row === undefined ? undefined : readLatestRow(row);
+  latest(address: Address): Promise<LatestEntry | undefined> {
+    return loadLatest(this.#deps.kv, address);
   }
 
   /**
@@ -516,13 +780,19 @@ export class VersionStore {
    * key with a function that decodes its row on demand.
    * @param prefix a prefix of `rowKeys.address`.
    * @param from the key to start at.
+   * @param which until the store `isIndexed`, the live addresses can include deleted ones.
    */
   async *scanAddresses(
     prefix: string,
     from = prefix,
+    which: 'live' | 'deleted' = 'live',
   ): AsyncGenerator<readonly [key: string, head: () => LatestEntry]> {
-    for await (const [key, row] of this.#deps.kv.entries(prefix, from)) {
-      yield [key, () => readLatestRow(row)];
+    const { kv } = this.#deps;
+    const rangeOf = which === 'live' ? (key: string) => key : rowKeys.deleted;
+    for await (const [stored, row] of kv.entries(rangeOf(prefix), rangeOf(from))) {
+      const key = `a${stored.slice(1)}`;
+      if (which === 'live' || (await kv.get(key)) === undefined)
+        yield [key, () => readLatestRow(row)];
     }
   }
 
@@ -569,20 +839,34 @@ export class VersionStore {
 
   /** Returns the version that arrived first among those with this address and sequence number. */
   async firstArrived(at: string, seq: number): Promise<Version | undefined> {
-    const { kv } = this.#deps;
-    let first: number | undefined;
-    for await (const [, row] of kv.entries(rowKeys.ofSeq(seriesId(at), seq))) {
-      first = Math.min(first ?? Number.MAX_SAFE_INTEGER, readNumber(row));
+    let first: [key: string, n: number] | undefined;
+    for await (const [key, row] of this.#deps.kv.entries(rowKeys.ofSeq(seriesId(at), seq))) {
+      const n = readNumber(row);
+      if (first === undefined || n < first[1]) first = [key, n];
     }
-    return first === undefined ? undefined : this.#versionAt(first, kv);
+    return first && this.#indexedBy(...first);
   }
 
-  async *#listed(prefix: string, end = Number.POSITIVE_INFINITY): AsyncGenerator<Version> {
-    const { kv } = this.#deps;
-    for await (const [, row] of kv.entries(prefix)) {
+  /** Yields the versions of an address in ascending rank, starting with the number `from`. */
+  versionsOf(at: string, from: number): AsyncGenerator<Version> {
+    const sid = seriesId(at);
+    return this.#listed(rowKeys.history(sid), undefined, rowKeys.ofSeq(sid, from));
+  }
+
+  async *#listed(prefix: string, end = Infinity, from = prefix): AsyncGenerator<Version> {
+    for await (const [key, row] of this.#deps.kv.entries(prefix, from)) {
       const n = readNumber(row);
-      if (n < end) yield await this.#versionAt(n, kv);
+      const version = n < end ? await this.#indexedBy(key, n) : undefined;
+      if (version !== undefined) yield version;
     }
+  }
+
+  /** Returns undefined if the version has been dropped since its index row was read. */
+  async #indexedBy(key: string, n: number): Promise<Version | undefined> {
+    const { kv, clusterId } = this.#deps;
+    const row = await kv.get(rowKeys.feed(n));
+    if (row === undefined && (await kv.get(key)) !== undefined) throw missingVersion(n);
+    return row && readStoredVersion(clusterId, decodeFeedRow(row));
   }
 
   /**
@@ -618,8 +902,16 @@ export class VersionStore {
     return isHere ? highest : ((await versionIn(rowKeys.sharedRequest(request, at))) ?? highest);
   }
 
+  /** Whether `version` would find a version. */
   async has(id: VersionId): Promise<boolean> {
-    return !this.#corrupt.has(id) && (await this.#deps.kv.get(rowKeys.id(id))) !== undefined;
+    if (this.#corrupt.has(id)) return false;
+    if (await this.isLive(id)) return true;
+    return this.hasFloors && (await this.#deps.kv.get(rowKeys.dropped(id))) !== undefined;
+  }
+
+  /** Whether a version is stored and not dropped. */
+  async isLive(id: VersionId): Promise<boolean> {
+    return (await this.#deps.kv.get(rowKeys.id(id))) !== undefined;
   }
 
   /** Yields the version ids that start with this byte, given in hex. */
@@ -665,24 +957,31 @@ async function repair(version: Version, batch: WriteBatch): Promise<void> {
   if (row !== undefined) batch.put(rowKeys.feed(readNumber(row)), encodeFeedRow(version));
 }
 
+function readIntact(clusterId: ClusterId, row: StoredEnvelope): Version | undefined {
+  try {
+    return readStoredVersion(clusterId, row);
+  } catch (thrown) {
+    if (!isCorruption(thrown)) throw thrown;
+    return undefined;
+  }
+}
+
+export type FeedEntry = readonly [version: Version, offset: number];
+
 /**
- * Reads up to `limit` versions from the feed, and stops before a corrupt one. An empty result means
- * that the first version is corrupt and the caller should skip it.
+ * Reads up to `limit` versions from the feed, and skips corrupt ones.
+ * @returns also the offset at which to continue.
  * @throws DISK_FAILED.
  */
 export async function readBatch(
-  store: Pick<VersionStore, 'feed'>,
+  store: Pick<VersionStore, 'records' | 'end'>,
   from: number,
   limit: number,
-): Promise<readonly Version[]> {
-  const versions: Version[] = [];
-  try {
-    for await (const version of store.feed(from)) {
-      versions.push(version);
-      if (versions.length === limit) break;
-    }
-  } catch (thrown) {
-    if (!(thrown instanceof BzzzError) || thrown.code === 'DISK_FAILED') throw thrown;
-  }
-  return versions;
+  end = store.end,
+): Promise<{ readonly entries: readonly FeedEntry[]; readonly next: number }> {
+  const entries: FeedEntry[] = [];
+  for await (const entry of store.records(from, end))
+    if (!entry[0].isCompaction && entries.push(entry) === limit)
+      return { entries, next: entry[1] + 1 };
+  return { entries, next: Math.max(from, end) };
 }

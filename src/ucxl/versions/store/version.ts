@@ -3,7 +3,8 @@
  *
  * ```
  * envelope("bzzz/<clusterId>/version/1",
- *          {v: 1, at, seq, parents, time, pin, size, type, request?, purge?, by?, ordered?})   DAG-CBOR
+ *          {v: 1, at, seq, parents, time, pin, size, type, request?, purge?, by?, ordered?,
+ *           floor?, ttl?, expiry?, compaction?})                                       DAG-CBOR
  * ```
  *
  * Versions form a Merkle DAG, like Git commits. A version's id is a hash of its author and payload,
@@ -22,6 +23,7 @@ import { openEnvelope, preverifyEnvelopes, readStoredEnvelope } from '../../../b
 import { LAST_INSTANT_MS, LIMITS } from '../../../base/limits.ts';
 import type { Signer } from '../../../base/ports.ts';
 import { blockLink } from '../../../dht/blocks/list.ts';
+import { below, type Floor, floorSchema } from './floor.ts';
 
 /** The fields that the author signs. */
 export interface VersionBody {
@@ -53,6 +55,17 @@ export interface VersionBody {
    * every write that was acknowledged before it began, so two such versions never conflict.
    */
   readonly isOrdered?: true;
+  /** The floor of the address, including all floors that the author knew. */
+  readonly floor?: Floor;
+  /** The time after which the voters delete the address, unless it has a later version. */
+  readonly ttlMs?: number;
+  /** Set on such a deletion. */
+  readonly isExpiry?: true;
+  /**
+   * Set on a *compaction record*, which only states a floor. It is replicated like a version, but is
+   * not part of the history, and has no parents. `seq` is the number of the latest version.
+   */
+  readonly isCompaction?: true;
 }
 
 export interface Version extends VersionBody {
@@ -91,6 +104,10 @@ const schema = wireObject({
   purge: z.unknown().optional(),
   by: z.unknown().optional(),
   ordered: z.unknown().optional(),
+  floor: z.unknown().optional(),
+  ttl: z.unknown().optional(),
+  expiry: z.unknown().optional(),
+  compaction: z.unknown().optional(),
 });
 
 const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`;
@@ -112,6 +129,7 @@ export const areDuplicates = (a: Version, b: Version): boolean =>
 /** @throws BAD_MESSAGE if the record is too large. */
 export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
   const { at, seq, parents, timeMs, pin, size, type, request, isPurge, by, isOrdered } = body;
+  const { floor, ttlMs, isExpiry, isCompaction } = body;
   const payload = encode({
     v: 1,
     at,
@@ -125,6 +143,11 @@ export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionB
     ...(isPurge && { purge: true }),
     ...(by === undefined ? {} : { by }),
     ...(isOrdered && { ordered: true }),
+    ...(floor && { floor }),
+    ...(ttlMs !== undefined && { ttl: ttlMs }),
+    ...(isExpiry && { expiry: true }),
+    // A host that does not know the field would take the record for a deletion.
+    ...(isCompaction && { compaction: true, must: ['compaction'] }),
   });
   return read(signer.seal(domainOf(clusterId), payload), { signer: signer.peerId, payload });
 }
@@ -156,6 +179,9 @@ function read(
 ): Version {
   const body = decode('version', schema, payload, LIMITS.versionBytes);
   const { at, seq, size, type, time, pin, parents, request, purge, by, ordered } = body;
+  const { ttl, expiry, compaction } = body;
+  const floor = body.floor === undefined ? undefined : floorSchema.safeParse(body.floor).data;
+  const hasTtl = typeof ttl === 'number' && ttl >= LIMITS.minTtlMs && ttl <= LIMITS.maxTtlMs;
   return {
     id,
     author: signer,
@@ -171,5 +197,9 @@ function read(
     ...(purge === true && pin === null && { isPurge: true as const }),
     ...(typeof by === 'string' && LOGIN_NAME.test(by) && { by }),
     ...(ordered === true && { isOrdered: true as const }),
+    ...(floor && { floor: { ...floor, marks: below(floor.marks, seq) } }),
+    ...(hasTtl && pin !== null && { ttlMs: ttl }),
+    ...(expiry === true && pin === null && { isExpiry: true as const }),
+    ...(compaction === true && { isCompaction: true as const }),
   };
 }

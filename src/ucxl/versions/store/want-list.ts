@@ -20,13 +20,13 @@ import { SerialQueue } from '../../../base/serial-queue.ts';
 import { parseSeries } from '../../parse.ts';
 import { type ContentStore, tombstoneKey } from './content-store.ts';
 import { descending } from './rows.ts';
-import { readBatch, type VersionStore } from './store.ts';
+import { type FeedEntry, readBatch, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 
 export interface WantListDeps {
   /** Shared with the version store. */
   readonly kv: KeyValue;
-  readonly store: Pick<VersionStore, 'end' | 'feed' | 'latest' | 'onAdded'>;
+  readonly store: Pick<VersionStore, 'end' | 'records' | 'latest' | 'onAdded'>;
   readonly contents: Pick<ContentStore, 'has' | 'tombstone'>;
 }
 
@@ -54,22 +54,13 @@ export class WantList {
   /** The offset of the first version not yet scanned, in memory and as last persisted. */
   #next: number;
   #stored: number;
-  /** Versions that just arrived, starting at offset `from`. Saves reading them back from disk. */
-  #fresh: { readonly from: number; readonly versions: Version[] } | undefined;
-
   private constructor(deps: WantListDeps, next: number) {
     this.#deps = deps;
     this.#next = next;
     this.#stored = next;
     deps.store.onAdded((version, n, hasContent) => {
       // The usual case needs no scan. None is running, because all earlier versions are scanned.
-      if (n === this.#next && (hasContent || version.pin === null)) {
-        this.#next++;
-        return;
-      }
-      this.#fresh ??= { from: n, versions: [] };
-      const { from, versions } = this.#fresh;
-      if (versions.length < BATCH_SIZE && from + versions.length === n) versions.push(version);
+      if (n === this.#next && (hasContent || version.pin === null)) this.#next++;
     });
   }
 
@@ -90,7 +81,10 @@ export class WantList {
   async scan({ persist = false } = {}): Promise<void> {
     const { store, kv } = this.#deps;
     await this.#queue.run(async () => {
-      while (this.#next < store.end) await this.#addWants(await this.#nextBatch());
+      while (this.#next < store.end) {
+        const { entries, next } = await readBatch(store, this.#next, BATCH_SIZE);
+        await this.#addWants(entries, next);
+      }
       const next = this.#next;
       if (!persist && next - this.#stored < BATCH_SIZE) return;
       await kv.put(CURSOR_KEY, encode(next));
@@ -98,35 +92,27 @@ export class WantList {
     });
   }
 
-  async #nextBatch(): Promise<readonly Version[]> {
-    const fresh = this.#fresh;
-    this.#fresh = undefined;
-    if (fresh?.from === this.#next) return fresh.versions;
-    return readBatch(this.#deps.store, this.#next, BATCH_SIZE);
-  }
-
-  async #addWants(versions: readonly Version[]): Promise<void> {
+  async #addWants(entries: readonly FeedEntry[], next: number): Promise<void> {
     const ops: KeyValueOp[] = [];
-    for (const [i, version] of versions.entries()) {
+    for (const [version, n] of entries) {
       const { pin, size, author } = version;
       if (pin === null || (await this.#deps.contents.has(pin))) continue;
-      // The retention policy deleted this content, but a new version references it. Remove the
+      // This content was deleted, but a new version references it. Remove the
       // deletion marker, so that the content is fetched again.
       if ((await this.#deps.contents.tombstone(pin)) !== undefined) {
         ops.push({ type: 'del', key: tombstoneKey(pin) });
       }
       if (size > LIMITS.contentBytes) continue;
       const prefix = ACTIVE[(await this.#isLatest(version)) ? 0 : 1];
-      const key = `${prefix}${descending(this.#next + i)}`;
+      const key = `${prefix}${descending(n)}`;
       ops.push({ type: 'put', key, value: encode({ pin, by: author }) });
     }
-    const next = this.#next + Math.max(1, versions.length);
     // Persist the cursor lazily: after a restart, rescanning a few versions is harmless.
     if (ops.length > 0 || next - this.#stored >= BATCH_SIZE) {
       await this.#deps.kv.batch([...ops, { type: 'put', key: CURSOR_KEY, value: encode(next) }]);
       this.#stored = next;
     }
-    this.#next = next;
+    this.#next = Math.max(this.#next, next);
   }
 
   async #isLatest({ at, id }: Version): Promise<boolean> {

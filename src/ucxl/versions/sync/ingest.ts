@@ -21,11 +21,11 @@ import {
 } from '../store/version.ts';
 import type { Arrival } from './pull-replicator.ts';
 import { MAX_PUSH_VERSIONS } from './pusher.ts';
-import { MAX_WANTS, type Push, type PushStatus } from './wire.ts';
+import { type GetResponse, MAX_WANTS, type Push, type PushStatus } from './wire.ts';
 
 export interface IngesterDeps {
   readonly clusterId: ClusterId;
-  readonly store: Pick<VersionStore, 'add' | 'has'>;
+  readonly store: Pick<VersionStore, 'add' | 'has' | 'noteGaps'>;
   /** Whether a present or former member has the role `observer`. */
   readonly isObserver: (peer: PeerId) => boolean;
   readonly log: Logger;
@@ -101,6 +101,14 @@ export class Ingester {
   /** Verifies envelopes. Skips unreadable ones, which may be corrupt or from a later release. */
   async verify(envelopes: readonly Uint8Array[]): Promise<readonly Version[]> {
     return (await this.#verifyEach(envelopes, true)).filter(isReadable);
+  }
+
+  /** Like `verify`, for a peer's response. The versions can then be added without dropped parents. */
+  async open({ versions, dropped, floors = [] }: GetResponse): Promise<readonly Version[]> {
+    const verified = await this.verify(versions);
+    if (dropped !== undefined)
+      this.#deps.store.noteGaps({ parents: dropped, floors: await this.verify(floors) });
+    return verified;
   }
 
   /** @param from the sender, which is reported if it is the named author of an invalid envelope. */

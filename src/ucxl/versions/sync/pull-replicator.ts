@@ -31,16 +31,18 @@ import type { Cursor } from '../store/incarnations.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import type { SmallContentFetcher } from './content-fetcher.ts';
+import type { MemberRules } from './member-rules.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
 import { type SyncDeps, VersionSyncClient } from './sync-client.ts';
-import { MAX_IDS, MAX_WANTS } from './wire.ts';
+import { type GetResponse, MAX_IDS, MAX_WANTS, nextOffset } from './wire.ts';
 
 export interface PullReplicatorDeps extends SyncDeps {
   readonly store: VersionStore;
   readonly fetcher: Pick<SmallContentFetcher, 'afterSync'>;
   readonly buffers: ReceiveBuffers;
-  /** Verifies envelopes, and skips invalid ones. */
-  readonly verify: (envelopes: readonly Uint8Array[]) => Promise<readonly Version[]>;
+  readonly rules: Pick<MemberRules, 'note'>;
+  /** Verifies the versions of a response, and skips invalid ones. */
+  readonly verify: (response: GetResponse) => Promise<readonly Version[]>;
   /** Stores versions that a peer sent, parents first. */
   readonly add: (versions: readonly Version[], from: PeerId) => Promise<readonly Arrival[]>;
 }
@@ -50,7 +52,7 @@ export interface Arrival {
   readonly admission: Admission;
 }
 
-/** The ids that one response covers, and the versions that it delivered. */
+/** The ids that one response covers, except those that the peer has dropped, and the versions that it delivered. */
 interface Batch {
   readonly ids: readonly VersionId[];
   /** Only verified versions that are listed in `ids`. */
@@ -113,7 +115,9 @@ export class PullReplicator {
   async run(peer: PeerId, signal: AbortSignal): Promise<boolean> {
     const client = new VersionSyncClient(this.#deps, peer, signal);
     try {
-      return await this.#pull(client);
+      const isComplete = await this.#pull(client);
+      if (isComplete) await this.#deps.rules.note(peer, client.rule);
+      return isComplete;
     } finally {
       await this.#deps.fetcher.afterSync(client);
     }
@@ -159,17 +163,22 @@ export class PullReplicator {
         continue;
       }
       const unknown = await this.#unknown(this.#feedOf(client), ids);
-      const next = feed.from + ids.length;
-      const isEnd = next >= end || ids.length === 0;
+      const next = nextOffset(feed);
+      const { missed } = client;
       let isComplete = await this.#fetch(client, unknown);
+      // If the peer has dropped a listed version meanwhile, its successor may be beyond that end.
+      const isEnd = (next >= end || ids.length === 0) && client.missed === missed;
       if (isAhead || store.gate.declined !== declined) {
         this.#ahead.set(peer, { cursor: { life, n: next }, generation });
         if (isEnd && store.gate.generation === generation) return false;
         continue;
       }
       await store.recover();
+      // A comparison would fetch the versions that only one of the two hosts has dropped so far.
+      const mayCompare = feed.isDropping !== true && !store.drops.isBehind;
       if (!isComplete) await this.#reconcile(client, feed.hash);
-      else if (isEnd && unknown.length === 0) isComplete = await this.#reconcile(client, feed.hash);
+      else if (isEnd && unknown.length === 0 && mayCompare)
+        isComplete = await this.#reconcile(client, feed.hash);
       // If parents were missing, restart from offset 0: a feed lists parents before children.
       await store.saveCursor(peer, { life, n: isComplete ? next : 0 }, feed.checkpoint);
       if (isEnd || !isComplete) return isComplete;
@@ -220,9 +229,12 @@ export class PullReplicator {
   async *#get(client: VersionSyncClient, ids: readonly VersionId[]): AsyncGenerator<Batch> {
     for (let at = 0; at < ids.length;) {
       const batch = ids.slice(at, at + MAX_WANTS);
-      const { done, versions } = await client.get({ ids: batch, pins: [] });
-      const covered = new Set(batch.slice(0, done));
-      const verified = await this.#deps.verify(versions);
+      const response = await client.get({ ids: batch, pins: [] });
+      const { done, dropped } = response;
+      const verified = await this.#deps.verify(response);
+      const missed = new Set(dropped).difference(new Set(verified.map(({ id }) => id)));
+      const covered = new Set(batch.slice(0, done)).difference(missed);
+      if (covered.size < Math.min(done, batch.length)) client.missed++;
       yield { ids: [...covered], versions: verified.filter(({ id }) => covered.has(id)) };
       at += done;
     }

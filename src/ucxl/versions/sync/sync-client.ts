@@ -57,6 +57,10 @@ export const syncDisabled = (): BzzzError =>
  */
 export class VersionSyncClient {
   readonly peer: PeerId;
+  /** The peer's retention settings, from the last response to `feed`. */
+  rule: FeedPage['rule'];
+  /** The number of responses that lacked a version because the peer had dropped it. */
+  missed = 0;
   readonly #deps: Omit<SyncDeps, 'speed'>;
   readonly #signal: AbortSignal;
   #hasStarted = false;
@@ -99,6 +103,7 @@ export class VersionSyncClient {
     const isNext = feed.life === request.life && feed.from === request.from;
     this.#hasStarted = true;
     this.#incarnation = feed.life;
+    this.rule = feed.rule;
     if (!isFirst && !isNext)
       throw this.#badResponse('the page does not start at the requested offset');
     if (feed.from < request.from) this.#reportRollback();

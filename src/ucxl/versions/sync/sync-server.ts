@@ -11,7 +11,9 @@ import type { Direct, Logger } from '../../../base/ports.ts';
 import type { ContentStore } from '../store/content-store.ts';
 import { isCorruption } from '../store/rows.ts';
 import type { VersionStore } from '../store/store.ts';
+import type { Version } from '../store/version.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
+import type { MemberRules } from './member-rules.ts';
 import type { PageSizes } from './page-sizes.ts';
 import { syncDisabled } from './sync-client.ts';
 import {
@@ -67,6 +69,7 @@ export interface SyncServerDeps {
   readonly log: Logger;
   readonly pages: PageSizes;
   readonly checkpoints: FeedCheckpoints;
+  readonly rules: Pick<MemberRules, 'own'>;
   /** Called when a peer proves that this host's disk was rolled back. */
   readonly onRollback: () => void;
 }
@@ -113,7 +116,7 @@ export function serveVersions({ direct, isEnabled, ingest, vote, ...deps }: Sync
 
 type HandlerDeps = Pick<
   SyncServerDeps,
-  'store' | 'contents' | 'log' | 'checkpoints' | 'onRollback'
+  'store' | 'contents' | 'log' | 'checkpoints' | 'rules' | 'onRollback'
 >;
 
 /**
@@ -131,11 +134,18 @@ async function handleFeed(
   const { life, from, hash } = request;
   const begin = (life === null ? undefined : store.offsetOf({ life, n: from })) ?? 0;
   if (begin < from && (await provesRollback(deps, peer, request))) deps.onRollback();
+  const rule = await deps.rules.own();
   const end = { life: store.incarnation, n: store.end };
   const signed = request.checkpoint === undefined ? {} : { checkpoint: checkpoints.sign(end) };
-  const own = { life: end.life, from: begin, end: end.n, hash: store.hash, ...signed };
+  const own = { life: end.life, from: begin, end: end.n, hash: store.hash, rule, ...signed };
   if (equalBytes(hash, own.hash)) return { ...own, ids: [] };
-  return { ...own, ids: await store.ids(begin, Math.min(MAX_IDS, Math.ceil(maxBytes / ID_BYTES))) };
+  const { ids, next } = await store.page(begin, Math.min(MAX_IDS, Math.ceil(maxBytes / ID_BYTES)));
+  return {
+    ...own,
+    ids,
+    ...(next !== begin + ids.length && { next }),
+    ...(store.drops.isBehind && { isDropping: true }),
+  };
 }
 
 /**
@@ -165,7 +175,9 @@ async function handleList(
   if (at !== undefined) {
     const heads = await store.topHeads(at, MAX_HEADS);
     const more = copies && heads.length > 0 ? await store.duplicates.recentAt(at, MAX_COPIES) : [];
-    return { sums: new Map(), ids: [...heads.map(({ id }) => id), ...more] };
+    // The next write must inherit `keep` from a compaction record.
+    const records = store.hasFloors ? (await store.history(at)).compactions : [];
+    return { sums: new Map(), ids: [...heads.map(({ id }) => id), ...records, ...more] };
   }
   if (bytes.length === 0) return { sums: store.digests, ids: [] };
   const last = after === null ? '' : toHex(after);
@@ -186,48 +198,58 @@ async function handleGet(
   { ids, pins, past = false }: GetRequest,
   maxBytes: number,
 ): Promise<GetResponse> {
-  const { contents } = deps;
+  const { store, contents } = deps;
   const response = { done: 0, versions: [] as Uint8Array[], contents: [] as Uint8Array[] };
-  const loaders = [
-    ...ids.map((id) => () => envelopeOf(deps, id)),
-    ...pins.map((pin) => () => contents.get(pin)),
-  ];
+  const dropped = new Set<VersionId>();
+  const floors = new Map<VersionId, Uint8Array>();
   let size = 0;
-  for (const [i, load] of loaders.entries()) {
-    if (size > maxBytes) break;
-    const bytes = await load();
+  const result = (): GetResponse =>
+    dropped.size === 0
+      ? response
+      : { ...response, dropped: [...dropped].slice(0, MAX_IDS), floors: [...floors.values()] };
+  const versionOf = (id: VersionId) => unlessCorrupt(deps, id, () => store.version(id));
+  const addVersion = async (version: Version): Promise<void> => {
+    response.versions.push(version.envelope);
+    const gaps = await store.gapsOf([version]);
+    for (const id of gaps.parents) dropped.add(id);
+    const added = gaps.floors.filter(({ id }) => id !== version.id && !floors.has(id));
+    for (const { id, envelope } of added) floors.set(id, envelope);
+    size += ID_BYTES * gaps.parents.length;
+    for (const { envelope } of [version, ...added]) size += envelope.length;
+  };
+  for (const id of ids) {
+    if (size > maxBytes) return result();
+    const version = await versionOf(id);
     response.done++;
-    if (bytes === undefined) continue;
-    size += bytes.length;
-    (i < ids.length ? response.versions : response.contents).push(bytes);
+    if (version !== undefined) await addVersion(version);
+    else if (store.hasFloors && !(await store.isLive(id))) dropped.add(id);
   }
-  if (!past || response.done < ids.length) return response;
+  for (const pin of pins) {
+    if (size > maxBytes) return result();
+    const bytes = await contents.get(pin);
+    response.done++;
+    size += bytes?.length ?? 0;
+    if (bytes !== undefined) response.contents.push(bytes);
+  }
+  if (!past) return result();
   // Add ancestors breadth-first, so that a long history takes few round trips.
-  const versionOf = (id: VersionId) => unlessCorrupt(deps, id, () => deps.store.version(id));
   const seen = new Set(ids);
   const queue = await Promise.all(ids.map(versionOf));
   for (const version of queue) {
     for (const id of version?.parents ?? []) {
-      if (response.versions.length === MAX_WANTS || size > maxBytes) return response;
-      if (seen.has(id)) continue;
+      if (response.versions.length === MAX_WANTS || size > maxBytes) return result();
+      if (seen.has(id) || dropped.has(id)) continue;
       seen.add(id);
       const parent = await versionOf(id);
       if (parent === undefined) continue;
       queue.push(parent);
-      size += parent.envelope.length;
-      response.versions.push(parent.envelope);
+      await addVersion(parent);
     }
   }
-  return response;
+  return result();
 }
 
-/**
- * Loads a signed version. Returns undefined if it is missing or corrupt; the requester can then ask
- * another peer.
- */
-const envelopeOf = (deps: HandlerDeps, id: VersionId): Promise<Uint8Array | undefined> =>
-  unlessCorrupt(deps, id, () => deps.store.envelope(id));
-
+/** Returns undefined for a corrupt version. The requester can then ask another peer. */
 async function unlessCorrupt<T>({ log }: HandlerDeps, id: VersionId, read: () => Promise<T>) {
   try {
     return await read();

@@ -21,6 +21,7 @@ import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { omittedByPreviousRelease } from '../../../base/previous-release.ts';
 import {
   digestsFromWire,
   digestsSchema,
@@ -30,6 +31,7 @@ import {
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import type { SyncStatus } from '../../../roster/quorums.ts';
 import type { Cursor } from '../store/incarnations.ts';
+import { type MemberRule, memberRuleSchema } from './member-rules.ts';
 
 export const TOPICS = {
   push: 'versions/new',
@@ -137,11 +139,14 @@ const feedPageSchema = wireObject({
   hash: idBytes,
   checkpoint,
   ids: z.array(versionId).max(MAX_IDS),
+  next: field.uint.exactOptional(),
+  isDropping: z.literal(true).exactOptional(),
+  rule: omittedByPreviousRelease(memberRuleSchema),
 });
 /** A page of a feed. `life` is the wire name of the incarnation id, which changes at each start. */
 export interface FeedPage {
   readonly life: string;
-  /** The offset of the first id. */
+  /** The offset at which the page starts. */
   readonly from: number;
   readonly end: number;
   readonly hash: Uint8Array;
@@ -152,7 +157,14 @@ export interface FeedPage {
   readonly checkpoint?: Uint8Array;
   /** Empty if both hosts have the same versions. */
   readonly ids: readonly VersionId[];
+  /** The offset at which the next page starts, if this one has holes. See {@link nextOffset}. */
+  readonly next?: number;
+  /** Set while the responder has many versions left to drop, so that its digests must differ. */
+  readonly isDropping?: true;
+  readonly rule?: MemberRule;
 }
+export const nextOffset = ({ from, ids, next = 0 }: FeedPage): number =>
+  Math.max(from + ids.length, next);
 export const encodeFeedPage = ({ ids, ...feed }: FeedPage): Uint8Array =>
   encode({ ...feed, ids: ids.map(fromId) });
 export const decodeFeedPage = (bytes: Uint8Array): FeedPage =>
@@ -225,6 +237,8 @@ const getResponseSchema = wireObject({
   done: field.uint,
   versions: z.array(envelope).max(MAX_WANTS),
   contents: z.array(content).max(MAX_WANTS),
+  dropped: z.array(versionId).max(MAX_IDS).exactOptional(),
+  floors: z.array(envelope).max(MAX_IDS).exactOptional(),
 });
 /** The items in request order, without those that the host lacks, followed by any ancestors. */
 export interface GetResponse {
@@ -232,8 +246,13 @@ export interface GetResponse {
   readonly done: number;
   readonly versions: readonly Uint8Array[];
   readonly contents: readonly Uint8Array[];
+  /** The requested versions, and the parents of `versions`, that the host has dropped. */
+  readonly dropped?: readonly VersionId[];
+  /** Signed versions and compaction records with the floors that cover those parents. */
+  readonly floors?: readonly Uint8Array[];
 }
-export const encodeGetResponse = (response: GetResponse): Uint8Array => encode(response);
+export const encodeGetResponse = ({ dropped, ...response }: GetResponse): Uint8Array =>
+  encode({ ...response, ...(dropped && { dropped: dropped.map(fromId) }) });
 export const decodeGetResponse = (bytes: Uint8Array): GetResponse =>
   decode('versions', getResponseSchema, bytes, MAX_MESSAGE_BYTES);
 

@@ -1,0 +1,101 @@
+/**
+ * Decides the floor (store/floor.ts) that a new version or compaction record states. Pure.
+ * @module
+ */
+import { BzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import {
+  below,
+  type Floor,
+  firstKept,
+  KEEP_ALL,
+  keptCount,
+  mergeVectors,
+  NO_FLOOR,
+} from '../store/floor.ts';
+import type { History } from '../store/histories.ts';
+import type { Version } from '../store/version.ts';
+
+export interface Keeping {
+  /** The number of versions that the address keeps from now on. */
+  readonly keep?: number | 'all';
+  /** The value's time to live. It keeps no history. */
+  readonly ttlMs?: number;
+  /** Whether the caller may lower `keep` at an address that has a history. */
+  readonly mayDrop?: boolean;
+}
+
+/** The history must be read before the heads, so that they descend from everything that it has seen. */
+export interface AddressState {
+  readonly history: Pick<History, 'at' | 'floor' | 'seen'>;
+  readonly heads: readonly Version[];
+}
+
+/** With more parents, a floor could exceed the size of a version, or cover a head that was left out. */
+const MAX_PARENTS = LIMITS.versionParents / 2;
+
+/**
+ * Returns the floor of the version that follows `heads`.
+ * @throws UNAUTHORISED or BAD_REQUEST if the write would drop versions without being asked to.
+ */
+export function floorOfWrite(state: AddressState, options: Keeping): Floor | undefined {
+  const { history, heads } = state;
+  const floor = withKeep(state, options);
+  const seq = 1 + (heads[0]?.seq ?? 0);
+  const onlyExpire = heads.every(({ pin, ttlMs }) => pin === null || ttlMs !== undefined);
+  const followsExpiring = onlyExpire && heads[0]?.ttlMs !== undefined;
+  if (options.ttlMs !== undefined && floor?.keep !== 1 && !followsExpiring && hasHistory(state)) {
+    throw new BzzzError('BAD_REQUEST', `${history.at} has versions that do not expire`, {
+      why: 'a value that expires keeps no history, so the write would drop them',
+      hint: 'use another path, or add --keep 1 to drop them',
+    });
+  }
+  const kept = options.ttlMs !== undefined || followsExpiring ? 1 : floor?.keep;
+  if (kept === undefined || heads.length > MAX_PARENTS) return undefined;
+  return raise(floor ?? NO_FLOOR, history, seq - keptCount(kept) + 1, seq);
+}
+
+/**
+ * Returns the floor of a compaction record. It supersedes nothing, so it spares every head.
+ * @param first the oldest number to keep. @default by `keep`
+ */
+export function floorOfCompaction(state: AddressState, options: Keeping, first?: number): Floor {
+  const { history, heads } = state;
+  const floor = withKeep(state, options) ?? NO_FLOOR;
+  const seq = heads[0]?.seq ?? 0;
+  const wanted = heads.length > MAX_PARENTS ? 0 : (first ?? seq - keptCount(floor.keep) + 1);
+  return raise(floor, { seen: below(history.seen, seq, heads) }, wanted, seq);
+}
+
+const raise = (
+  floor: Floor,
+  { seen }: Pick<History, 'seen'>,
+  first: number,
+  seq: number,
+): Floor => ({
+  ...floor,
+  marks: below(mergeVectors(floor.marks, below(seen, first)), seq),
+});
+
+/** Whether the address has anything but the deletion that ended its last value. */
+function hasHistory({ history, heads }: AddressState): boolean {
+  const [latest] = heads;
+  if (latest === undefined) return false;
+  return heads.some(({ pin }) => pin !== null) || firstKept(history.floor) < latest.seq;
+}
+
+function withKeep(state: AddressState, { keep: given, mayDrop }: Keeping): Floor | undefined {
+  const { at, floor } = state.history;
+  if (given === undefined) return floor;
+  const keep = given === 'all' ? KEEP_ALL : given;
+  const { keep: before, revision, marks } = floor ?? NO_FLOOR;
+  if (revision > 0 && keep === before) return floor;
+  if (keptCount(keep) < keptCount(before) && mayDrop !== true && hasHistory(state)) {
+    const now = before === KEEP_ALL ? 'all versions' : `${before} versions`;
+    throw new BzzzError('UNAUTHORISED', `cannot lower the number of versions that ${at} keeps`, {
+      why: `it keeps ${now}, and dropping history needs the permission operate`,
+      hint: `ask an operator to run \`bzzz compact '${at}' --keep ${given}\``,
+    });
+  }
+  return { marks, keep, revision: Math.min(revision + 1, Number.MAX_SAFE_INTEGER) };
+}

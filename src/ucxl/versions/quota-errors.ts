@@ -1,0 +1,72 @@
+/**
+ * What a write does about a full store: it first waits for the room that can be made, and its error
+ * names the addresses that take the most space.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { Clock } from '../../base/ports.ts';
+import { sizeText } from '../../base/size-text.ts';
+import type { Address } from '../address.ts';
+import { parseSeries } from '../parse.ts';
+import { MAKE_ROOM } from './store/quota.ts';
+import type { AddressSize, VersionStore } from './store/store.ts';
+
+export interface QuotaErrorsDeps {
+  readonly store: Pick<VersionStore, 'largest'>;
+  readonly clock: Clock;
+  /** Frees what may be freed, if the store is nearly full. */
+  readonly makeRoom?: () => Promise<void>;
+}
+
+const NAMED = 3;
+/** The candidates for a caller that may not see every address. */
+const CANDIDATES = 32;
+/** Finding the largest addresses reads a row for each, and a program may repeat its write at once. */
+const CACHE_MS = 2_000;
+
+export class QuotaErrors {
+  readonly #deps: QuotaErrorsDeps;
+  #cached: { untilMs: number; readonly largest: Promise<readonly AddressSize[]> } | undefined;
+
+  constructor(deps: QuotaErrorsDeps) {
+    this.#deps = deps;
+  }
+
+  async makeRoom(): Promise<void> {
+    // The write then reports its own failure, which is the full store or the same cause.
+    await this.#deps.makeRoom?.().catch(() => {});
+  }
+
+  /** Returns the error to throw for a write that failed with TOO_LARGE. */
+  async explain(
+    thrown: unknown,
+    isVisible: (address: Address) => boolean = () => true,
+  ): Promise<unknown> {
+    const { code, message, why, hint, details } = toBzzzError(thrown);
+    if (hint !== MAKE_ROOM) return thrown;
+    const largest = (await this.#largest()).filter(({ at }) => isVisible(parseSeries(at)));
+    const names = largest
+      .slice(0, NAMED)
+      .map(
+        ({ at, versions, bytes }) => `${at} (${counted(versions, 'version')}, ${sizeText(bytes)})`,
+      );
+    if (names.length === 0) return thrown;
+    return new BzzzError(code, message, {
+      why: `${why}; the largest addresses are ${names.join(', ')}`,
+      hint,
+      details,
+    });
+  }
+
+  #largest(): Promise<readonly AddressSize[]> {
+    const { store, clock } = this.#deps;
+    if (this.#cached !== undefined && clock.now() < this.#cached.untilMs)
+      return this.#cached.largest;
+    const largest = store.largest(CANDIDATES).finally(() => {
+      if (this.#cached !== undefined) this.#cached.untilMs = clock.now() + CACHE_MS;
+    });
+    this.#cached = { untilMs: Infinity, largest };
+    return largest;
+  }
+}
