@@ -195,6 +195,18 @@ groups:
         annotations:
           summary: "A store on {{ $labels.instance }} is nearly full"
           runbook: "Run `bzzz status` on the host to see what is using the space"
+      # Both periods must show the growth, so that one upload does not fire it.
+      # From 85%, a host can reject writes to its largest files.
+      - alert: BzzzStoreFilling
+        expr: >-
+          bzzz_version_room_used_ratio <= 0.8
+          and predict_linear(bzzz_version_room_used_ratio[1h], 7 * 86400) > 0.85
+          and predict_linear(bzzz_version_room_used_ratio[1h] offset 1h, 7 * 86400) > 0.85
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The file store on {{ $labels.instance }} will be full within 7 days"
+          runbook: "Run `bzzz doctor` on the host for the largest files, and `bzzz compact PATH --keep N` to drop their old versions"
       - alert: BzzzAccessFork
         expr: bzzz_access_hosts{problem="fork"} > 0
         for: 5m

@@ -164,6 +164,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     'results, or keep them elsewhere.',
   'storage-full':
     "This host's storage for versions or content, or one author's quota of it, is 80% full, or its disk is too full for replicas. See docs/reference/limits.md and docs/reference/data-directory.md.",
+  'storage-filling':
+    "This host's storage for versions or content, or one author's quota of it, will be full within 7 days if it keeps growing. The forecast needs 10 minutes of steady growth, or two runs of an hourly or daily job, since the daemon started.",
   'quota-full': 'This host has used 80% of its quota for large content on another host.',
   'files-lost':
     "The content of a file's latest version is lost. The finding names up to 10 files. Only " +

@@ -160,6 +160,7 @@ const TABLE = {
   // Storage and the audit log
   'record-store-full': { severity: 'warning', ignorable: true, notify: 'each' },
   'storage-full': { severity: 'warning', notify: 'each' },
+  'storage-filling': { severity: 'warning', ignorable: true, notify: 'each' },
   'quota-full': { severity: 'warning', notify: 'each' },
   'files-lost': { severity: 'warning', clusterWide: true, ignorable: true },
   'files-below-quorum': { severity: 'warning', notify: 'each' },

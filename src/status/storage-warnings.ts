@@ -6,13 +6,18 @@
 import type { AuditState } from '../audit/audit-log.ts';
 import type { PeerId } from '../base/brands.ts';
 import { counted } from '../base/counted.ts';
+import { durationText } from '../base/duration-text.ts';
 import type { BzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
-import { quoting, run, type Warning, warning } from '../base/warning.ts';
+import { sizeText } from '../base/size-text.ts';
+import { type Fix, quoting, run, type Warning, warning } from '../base/warning.ts';
 import type { Blocks } from '../dht/blocks/blocks.ts';
 import type { ReplicaCounts } from '../dht/blocks/replica-ledger.ts';
 import type { ValidatingDatastore } from '../dht/storage/validating-datastore.ts';
+import { FIRST_REJECTION, type Forecast } from '../node/records/growth.ts';
 import type { LogLosses } from '../system/log/buffer.ts';
+import { pathOfAddress } from '../ucxl/file-paths.ts';
+import type { AddressSize } from '../ucxl/versions/store/store.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 
 /** Warns when the record store is 80 % full, before records are evicted or rejected. */
@@ -57,6 +62,46 @@ const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} Mi
 /** The usage, as a fraction of capacity, at which warnings start. */
 const NEARLY_FULL = 0.8;
 
+/** A store that will be full within this time gets a warning. */
+const FORECAST_MS = 7 * 86_400_000;
+
+const STORE_NAMES = {
+  records: 'version records',
+  contents: 'small content',
+  large: 'large content',
+} as const;
+
+function compactFix(largest: readonly AddressSize[]): Fix {
+  const names = largest.map(
+    ({ at, versions, bytes }) =>
+      `${pathOfAddress(at) ?? at} (${counted(versions, 'version')}, ${sizeText(bytes)})`,
+  );
+  const which = names.length === 0 ? '' : `; the largest files are ${names.join(', ')}`;
+  return run(
+    'bzzz compact PATH --keep N',
+    ` to drop old versions, or raise storage.capacity on every host${which}`,
+  );
+}
+
+/** Whether a store has a warning that names the largest addresses. */
+export const namesAddresses = ({ store, part, fullInMs }: Forecast): boolean =>
+  store !== 'large' && (part >= NEARLY_FULL || fullInMs <= FORECAST_MS);
+
+/** Warns days before a store is full. From 80 %, the other warnings take over. */
+export function growthWarnings(
+  forecasts: readonly Forecast[],
+  addresses: readonly AddressSize[],
+): readonly Warning[] {
+  return forecasts.flatMap(({ store, part, fullInMs }) => {
+    if (part >= NEARLY_FULL || fullInMs > FORECAST_MS) return [];
+    return warning(
+      'storage-filling',
+      `the storage for ${STORE_NAMES[store]} is ${percent(part)} full, and can reject writes in ${durationText(fullInMs)} at the current rate`,
+      compactFix(store === 'large' ? [] : addresses),
+    );
+  });
+}
+
 /**
  * Warns when the space for version records, or for the small contents of versions, is nearly full.
  * Names the author that uses the most space.
@@ -64,20 +109,12 @@ const NEARLY_FULL = 0.8;
 export function versionWarnings(
   usage: VersionStats['usage'],
   nameOf: (peer: PeerId) => string,
+  addresses: readonly AddressSize[],
 ): readonly Warning[] {
-  const kinds = [
-    [
-      'version records',
-      usage.records,
-      'raise storage.capacity on every host; deleting files or setting versions.keep frees no version records',
-    ],
-    [
-      'small content',
-      usage.contents,
-      'raise storage.capacity, or set versions.keep, for example to 100, to delete old content from this host',
-    ],
-  ] as const;
-  return kinds.flatMap(([what, { part, bytes, largest }, remedy]) => {
+  const remedy = compactFix(addresses);
+  return (['records', 'contents'] as const).flatMap((store) => {
+    const { part, bytes, largest } = usage[store];
+    const what = STORE_NAMES[store];
     if (part < NEARLY_FULL || largest === undefined) return [];
     const name = nameOf(largest.author);
     const taken = mebibytes(largest.bytes);
@@ -85,7 +122,7 @@ export function versionWarnings(
     const found = isShare
       ? `${name} has used ${percent(part)} (${taken}) of its quota for ${what}`
       : `the storage for ${what} is ${percent(part)} full (${name} uses the most, ${taken})`;
-    return warning('storage-full', `${found}, and new writes will be rejected at 100%`, remedy);
+    return warning('storage-full', `${found}, and new writes can be rejected from ${percent(FIRST_REJECTION)}`, remedy);
   });
 }
 

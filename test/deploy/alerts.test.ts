@@ -43,6 +43,15 @@ const SCENARIOS: readonly Scenario[] = [
     },
     firing: { 9: [], 14: ['BzzzDown b', 'BzzzDown c'], 60: ['BzzzDown b', 'BzzzDown c'] },
   },
+  {
+    name: 'one file store grows steadily for four hours, and another by one upload',
+    series: {
+      ...RUNNING,
+      [`bzzz_version_room_used_ratio${A}`]: '0.1+0.0002x240 0.148x60',
+      [`bzzz_version_room_used_ratio${on('b')}`]: '0.1x100 0.5x200',
+    },
+    firing: { 30: [], 160: ['BzzzStoreFilling a'], 240: ['BzzzStoreFilling a'], 300: [] },
+  },
   { name: 'no host reports', series: { other: '1x10' }, firing: { 5: ['BzzzDown'] } },
   {
     name: 'a fallback lasts, and then ends',

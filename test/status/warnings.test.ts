@@ -3,16 +3,18 @@
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { sentenceOf } from '../../src/base/warning.ts';
 import { compareSettings } from '../../src/config/shared.ts';
 import type { ReplacementKeyView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
+import { Growth } from '../../src/node/records/growth.ts';
 import { diagnose } from '../../src/status/doctor/diagnose.ts';
 import {
   auditWarnings,
   contentWarnings,
+  growthWarnings,
   recordStoreWarnings,
   replicaWarnings,
   versionWarnings,
@@ -24,11 +26,13 @@ import {
   removedHolderWarnings,
 } from '../../src/status/warnings.ts';
 import { policyProgramWarnings } from '../../src/system/policy-program-check.ts';
+import type { AddressSize } from '../../src/ucxl/versions/store/store.ts';
+import { addressOfPath } from '../../src/ucxl/file-paths.ts';
 import { quotaUsage } from '../../src/ucxl/versions/store/quota.ts';
 import { openDisk } from '../dht/support.ts';
 import { assessedKey, QUIET_FACTS } from '../support/key-facts.ts';
 import { recordRules, resultOf, validatingStoreOn } from '../support/results.ts';
-import { testClock, testSigner } from '../support/world.ts';
+import { quietLogger, testClock, testSigner } from '../support/world.ts';
 import { running } from './doctor/facts.ts';
 
 it.each([
@@ -78,12 +82,14 @@ it('warns when the space for versions is 80 % full, and names the largest author
   const nameOf = (peer: PeerId): string => `host ${peer}`;
   const warningsAt = (...used: (readonly [PeerId, number])[]): readonly string[] => {
     const contents = quotaUsage(new Map(used), 100 * 1_048_576);
-    return versionWarnings({ records: quotaUsage(new Map(), 1), contents }, nameOf).map(sentenceOf);
+    return versionWarnings({ records: quotaUsage(new Map(), 1), contents }, nameOf, []).map(
+      sentenceOf,
+    );
   };
   const MIB = 1_048_576;
   expect(warningsAt([ada, 39 * MIB], [bob, 39 * MIB])).toEqual([]);
   const remedy =
-    'and new writes will be rejected at 100%: raise storage.capacity, or set versions.keep, for example to 100, to delete old content from this host';
+    'and new writes can be rejected from 85%: run `bzzz compact PATH --keep N` to drop old versions, or raise storage.capacity on every host';
   expect(warningsAt([ada, 39 * MIB], [bob, 45 * MIB], ['eve' as PeerId, 8 * MIB])).toEqual([
     `the storage for small content is 92% full (host bob uses the most, 45 MiB), ${remedy}`,
   ]);
@@ -92,12 +98,66 @@ it('warns when the space for versions is 80 % full, and names the largest author
   ]);
 });
 
-it('says that only more capacity makes room for version records', () => {
+it('names the largest files when the version records are nearly full', () => {
   const records = quotaUsage(new Map([[ada, 41 * 1_048_576]]), 100 * 1_048_576);
-  const warnings = versionWarnings({ records, contents: quotaUsage(new Map(), 1) }, String);
+  const largest = [{ at: addressOfPath('beat/0'), versions: 50, bytes: 40 * 1_048_576 }];
+  const warnings = versionWarnings(
+    { records, contents: quotaUsage(new Map(), 1) },
+    String,
+    largest,
+  );
   expect(warnings.map(sentenceOf)).toEqual([
-    'ada has used 82% (41 MiB) of its quota for version records, and new writes will be rejected at 100%: raise storage.capacity on every host; deleting files or setting versions.keep frees no version records',
+    'ada has used 82% (41 MiB) of its quota for version records, and new writes can be rejected from 85%: run `bzzz compact PATH --keep N` to drop old versions, or raise storage.capacity on every host; the largest files are beat/0 (50 versions, 40 MiB)',
   ]);
+});
+
+describe('the forecast of a full store', () => {
+  const HOUR = 3_600_000;
+  const DAY = 24 * HOUR;
+  /** Returns the warnings after `ms` in which the version records have used `part(ms)`. */
+  function warningsAfter(ms: number, part: (ms: number) => number): readonly string[] {
+    const clock = testClock();
+    const start = clock.now();
+    const measure = () => ({ records: part(clock.now() - start), contents: 0, large: 0 });
+    const growth = new Growth({ clock, log: quietLogger, store: { largest: async () => [] }, measure });
+    growth.start();
+    for (let passed = 0; passed < ms; passed += 60_000) clock.advance(60_000);
+    return growthWarnings(growth.forecasts(), []).map(({ text }) => text);
+  }
+
+  it('warns a week ahead of steady growth', () => {
+    const steady = (ms: number): number => ms / (14 * DAY);
+    expect(warningsAfter(4 * DAY, steady)).toEqual([]);
+    expect(warningsAfter(7.6 * DAY, steady)).toEqual([
+      'the storage for version records is 54% full, and can reject writes in 4d 7h at the current rate',
+    ]);
+    expect(warningsAfter(HOUR / 4, (ms) => ms / DAY)).toHaveLength(1);
+  });
+
+  it('does not wait for a slow search for the largest files, or repeat it', async () => {
+    const clock = testClock();
+    const search = Promise.withResolvers<readonly AddressSize[]>();
+    const largest = vi.fn(() => search.promise);
+    const measure = () => ({ records: 0.9, contents: 0, large: 0 });
+    const growth = new Growth({ clock, log: quietLogger, store: { largest }, measure });
+    const first = growth.largest();
+    clock.advance(1_000);
+    expect([await first, await growth.largest()]).toEqual([[], []]);
+    search.resolve([{ at: addressOfPath('beat/0'), versions: 1, bytes: 1 }]);
+    await search.promise;
+    clock.advance(60_000);
+    expect(await growth.largest()).toHaveLength(1);
+    expect(largest).toHaveBeenCalledOnce();
+  });
+
+  it('warns about a nightly job, but not about one upload or after a compaction', () => {
+    const nightly = (ms: number): number => 0.15 * Math.floor(ms / DAY);
+    expect(warningsAfter(2.5 * DAY, nightly)).toHaveLength(1);
+    for (const ms of [3.1 * HOUR, 4 * HOUR, 2 * DAY])
+      expect(warningsAfter(ms, (at) => (at > 3 * HOUR ? 0.6 : 0))).toEqual([]);
+    const compactedAt = HOUR + 90_000;
+    expect(warningsAfter(compactedAt, (ms) => (ms < compactedAt ? ms / DAY : 0))).toEqual([]);
+  });
 });
 
 const share = { bytes: 0.8 * 512 * 1_048_576, contents: 7 };

@@ -11,7 +11,7 @@ import type { Records } from './records.ts';
 /** Versions scanned before yielding to the event loop. */
 const YIELD_EVERY = 256;
 
-/** Scans all versions, unless every content has enough replicas. @throws DISK_FAILED. */
+/** @throws DISK_FAILED. */
 export async function listUnderReplicated({
   content,
   files,
@@ -43,10 +43,13 @@ async function versionsByPin(
 ): Promise<ReadonlyMap<string, ReadonlyMap<string, number>>> {
   const found = new Map(pins.map((pin) => [pin, new Map<string, number>()]));
   if (found.size === 0) return found;
+  await store.indexed();
   let scanned = 0;
-  for await (const { pin, at, seq } of store.feed(0)) {
-    if (pin !== null) found.get(pin)?.set(at, seq);
-    if (++scanned % YIELD_EVERY === 0) await nextTurn();
+  for (const [pin, addresses] of found) {
+    for await (const n of store.references(pin)) {
+      for await (const [{ at, seq }] of store.records(n, n + 1)) addresses.set(at, seq);
+      if (++scanned % YIELD_EVERY === 0) await nextTurn();
+    }
   }
   return found;
 }

@@ -68,8 +68,8 @@ Sent by each affected host after notify.delay:
 Sent by each affected host after 10 minutes:
   file-missing, address-missing, slow-disk, snapshot-tokens, http-listener, user-listener,
   tls-reload, tls-expiry, local-backend, roster-recovery-refused, key-expiring, key-conflict,
-  key-unconfirmed, key-duplicate, storage-full, quota-full, files-below-quorum,
-  audit-full, audit-dropped, peer-violations, log-lost, record-store-full,
+  key-unconfirmed, key-duplicate, storage-full, storage-filling, quota-full,
+  files-below-quorum, audit-full, audit-dropped, peer-violations, log-lost, record-store-full,
   no-leader, election-term, sole-endorser, key-holder-removed, key-refresh-due,
   key-reshare-undecided
 Sent by one host after 10 minutes:
