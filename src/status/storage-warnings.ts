@@ -122,7 +122,11 @@ export function versionWarnings(
     const found = isShare
       ? `${name} has used ${percent(part)} (${taken}) of its quota for ${what}`
       : `the storage for ${what} is ${percent(part)} full (${name} uses the most, ${taken})`;
-    return warning('storage-full', `${found}, and new writes can be rejected from ${percent(FIRST_REJECTION)}`, remedy);
+    return warning(
+      'storage-full',
+      `${found}, and new writes can be rejected from ${percent(FIRST_REJECTION)}`,
+      remedy,
+    );
   });
 }
 

@@ -26,9 +26,9 @@ import {
   removedHolderWarnings,
 } from '../../src/status/warnings.ts';
 import { policyProgramWarnings } from '../../src/system/policy-program-check.ts';
-import type { AddressSize } from '../../src/ucxl/versions/store/store.ts';
 import { addressOfPath } from '../../src/ucxl/file-paths.ts';
 import { quotaUsage } from '../../src/ucxl/versions/store/quota.ts';
+import type { AddressSize } from '../../src/ucxl/versions/store/store.ts';
 import { openDisk } from '../dht/support.ts';
 import { assessedKey, QUIET_FACTS } from '../support/key-facts.ts';
 import { recordRules, resultOf, validatingStoreOn } from '../support/results.ts';
@@ -119,7 +119,12 @@ describe('the forecast of a full store', () => {
     const clock = testClock();
     const start = clock.now();
     const measure = () => ({ records: part(clock.now() - start), contents: 0, large: 0 });
-    const growth = new Growth({ clock, log: quietLogger, store: { largest: async () => [] }, measure });
+    const growth = new Growth({
+      clock,
+      log: quietLogger,
+      store: { largest: async () => [] },
+      measure,
+    });
     growth.start();
     for (let passed = 0; passed < ms; passed += 60_000) clock.advance(60_000);
     return growthWarnings(growth.forecasts(), []).map(({ text }) => text);

@@ -3,6 +3,7 @@
  * state a decision and link to related ones. The index covers the latest version of each address.
  * It is updated lazily, at query time, from the feed (this host's log of versions). Writes
  * therefore cost nothing extra, and a query's cost depends on the writes since the last query.
+ * If those outnumber the addresses, it reads the latest version of each live address instead.
  *
  * | key | value |
  * | --- | --- |
@@ -32,7 +33,10 @@ import { DECISION_TYPE, LINK_TYPES, type LinkType } from './names.ts';
 export interface LinkIndexDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
-  readonly store: Pick<VersionStore, 'incarnation' | 'offsetOf' | 'end' | 'records' | 'latest'>;
+  readonly store: Pick<
+    VersionStore,
+    'incarnation' | 'offsetOf' | 'end' | 'total' | 'records' | 'latest' | 'scanAddresses'
+  >;
   /** Reads the content whose hash the address gives. Returns undefined if it is unavailable. */
   readonly content: (
     address: ConcreteAddress,
@@ -116,17 +120,19 @@ export class LinkIndex {
   }
 
   /**
-   * Deletes the rows of the decisions that match. The next update indexes their addresses again.
+   * Deletes the rows of the decisions that match, and of superseded ones, which the store may have
+   * dropped so that they cannot match. The next update indexes their addresses again.
    * @throws DISK_FAILED.
    */
   forget(matches: (version: { at: string; id: VersionId }) => Promise<boolean>): Promise<void> {
-    const { kv } = this.#deps;
+    const { kv, store } = this.#deps;
     const prefix = keys.decision('');
     return this.#queue.run(async () => {
       for await (const [key, value] of kv.entries(prefix)) {
         const at = key.slice(prefix.length);
         const { version, links } = decode('decision index row', rowSchema, value, ROW_BYTES);
-        if (!(await matches({ at, id: version }))) continue;
+        const isLatest = (await store.latest(parseSeries(at)))?.id === version;
+        if (isLatest && !(await matches({ at, id: version }))) continue;
         const batch = new WriteBatch(kv);
         batch.del(key);
         for (const [to] of links) batch.del(keys.linksTo(to) + at);
@@ -177,7 +183,9 @@ export class LinkIndex {
 
   async #readFeed(): Promise<void> {
     const { kv, store, nextTurn } = this.#deps;
-    for (let n = await this.#resumeOffset(); n < store.end;) {
+    let n = await this.#resumeOffset();
+    if (store.end - n > store.total.addresses + BATCH_SIZE) n = await this.#readAddresses();
+    while (n < store.end) {
       const { entries, next } = await readBatch(store, n, BATCH_SIZE);
       const page = entries.map(([version]) => version);
       n = next;
@@ -192,6 +200,33 @@ export class LinkIndex {
       await kv.batch(batch.ops);
       await nextTurn();
     }
+  }
+
+  /**
+   * Re-indexes every decision, whatever the length of the histories.
+   * @returns the feed offset up to which the index is complete.
+   */
+  async #readAddresses(): Promise<number> {
+    const { kv, store, nextTurn } = this.#deps;
+    const { end } = store;
+    let batch = new WriteBatch(kv);
+    let scanned = 0;
+    const visit = async (at: string | undefined): Promise<void> => {
+      if (at !== undefined) await this.#refresh(batch, at, 'here');
+      if (++scanned % BATCH_SIZE > 0) return;
+      await kv.batch(batch.ops);
+      batch = new WriteBatch(kv);
+      await nextTurn();
+    };
+    const prefix = keys.decision('');
+    for await (const [key] of kv.entries(prefix)) await visit(key.slice(prefix.length));
+    for await (const [, read] of store.scanAddresses('a/')) {
+      const { at, type } = read();
+      await visit(type === DECISION_TYPE ? at : undefined);
+    }
+    batch.put(CURSOR_KEY, encode([store.incarnation, end]));
+    await kv.batch(batch.ops);
+    return end;
   }
 
   /**

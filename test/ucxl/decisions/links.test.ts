@@ -62,6 +62,10 @@ class World {
       incarnation: all.incarnation,
       offsetOf: all.offsetOf.bind(all),
       latest: all.latest.bind(all),
+      scanAddresses: all.scanAddresses.bind(all),
+      get total() {
+        return all.total;
+      },
       get end() {
         return all.end;
       },
@@ -207,6 +211,28 @@ describe('links between decisions', () => {
     await world.write([['x', [[at('b'), 'depends-on']]]]);
     expect(await world.find('b', { back: true })).toEqual(['1 x']);
     expect(await world.find('a')).toEqual([]);
+  });
+
+  it('are updated without reading a long history', async () => {
+    const world = await World.open();
+    const links: LinkList = [[at('b'), 'depends-on']];
+    await world.write([['deleted', links]]);
+    expect(await world.find('b', { back: true })).toEqual(['1 deleted']);
+    await world.write([['deleted', null], ...Array(300).fill(['a', links])]);
+    world.read = [];
+    expect(await world.find('b', { back: true })).toEqual(['1 a']);
+    expect(world.read).toEqual([]);
+  });
+
+  it('of a superseded version are erased by a purge, even if that version is unknown', async () => {
+    const world = await World.open();
+    await world.write([['a', []]]);
+    await world.write([['b', []]]);
+    await world.index.update();
+    await world.write([['a', null]]);
+    await world.index.forget(async () => false);
+    expect(await world.index.summary(at('a'))).toBeUndefined();
+    expect(await world.index.summary(at('b'))).toBeDefined();
   });
 
   it('are still indexed after a corrupt version', async () => {
