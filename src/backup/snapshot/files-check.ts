@@ -10,8 +10,8 @@ import { decodeBlockList } from '../../dht/blocks/list.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { readersAtStart } from '../../ucxl/encrypted/preamble.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
-import { tryParseAddress } from '../../ucxl/versions/store/admission.ts';
-import { byRank, openVersion, type Rank } from '../../ucxl/versions/store/version.ts';
+import { mayLackParent, tryParseAddress } from '../../ucxl/versions/store/admission.ts';
+import { byRank, openVersion, type Rank, type Version } from '../../ucxl/versions/store/version.ts';
 import { DiskMap } from './disk-map.ts';
 import {
   FileCounts,
@@ -50,7 +50,7 @@ export class FilesChecker implements Disposable {
   add(entry: FileEntry): void {
     for (const item of itemsOf(entry)) {
       this.#counts.add(item);
-      if (item.t === 'version') this.#addVersion(item.bytes);
+      if (item.t === 'version') this.#addVersion(item);
       else if (item.t === 'block' || item.t === 'small') {
         const pin = contentPin(item.bytes);
         const isBlock = item.t === 'block';
@@ -80,13 +80,22 @@ export class FilesChecker implements Disposable {
     this.#seen[Symbol.dispose]();
   }
 
-  #addVersion(envelope: Uint8Array): void {
+  #open(envelope: Uint8Array): Version {
     const version = openVersion(this.#clusterId, envelope);
-    const { id, at, seq, author, parents, pin, type } = version;
+    const { id, at, author } = version;
     const address = tryParseAddress(at);
-    if (address === undefined || !mayWriteAs(author, address.agent))
-      throw invalidFiles(`${author} was not allowed to write version ${id}`);
-    if (parents.some((parent) => this.#seen.get(`version ${parent}`) === undefined))
+    if (address !== undefined && mayWriteAs(author, address.agent)) return version;
+    throw invalidFiles(`${author} was not allowed to write version ${id}`);
+  }
+
+  #addVersion(item: Extract<FileItem, { t: 'version' }>): void {
+    const version = this.#open(item.bytes);
+    const { id, at, seq, parents, pin, type } = version;
+    const statement = item.floor === undefined ? version : this.#open(item.floor);
+    if (statement.at !== at) throw invalidFiles(`version ${seq} of ${at} has another file's floor`);
+    if (version.isCompaction) return;
+    const lacking = parents.findIndex((one) => this.#seen.get(`version ${one}`) === undefined);
+    if (lacking >= 0 && !mayLackParent(statement.floor, version, lacking))
       throw invalidFiles(`version ${seq} of ${at} lacks a parent`);
     const content = pin === null ? '' : this.#seen.get(`content ${pin}`);
     if (content === undefined) throw invalidFiles(`version ${seq} of ${at} lacks its content`);

@@ -5,9 +5,9 @@
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
-import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
+import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { contentPin, encode } from '../../base/codec.ts';
-import { errorText, isBadMessage, toBzzzError } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { SwitchedStore } from '../../dht/backends/switched-store.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
@@ -20,8 +20,8 @@ import { parseSeries } from '../../ucxl/parse.ts';
 import type { Purges } from '../../ucxl/versions/erase/purges.ts';
 import type { Exchange } from '../../ucxl/versions/exchange.ts';
 import type { ContentStore } from '../../ucxl/versions/store/content-store.ts';
-import { readBatch, type VersionStore } from '../../ucxl/versions/store/store.ts';
-import { openVersion, type Version } from '../../ucxl/versions/store/version.ts';
+import type { FeedEntry, VersionStore } from '../../ucxl/versions/store/store.ts';
+import type { Version } from '../../ucxl/versions/store/version.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import {
   entryName,
@@ -31,13 +31,17 @@ import {
   type FilesSummary,
   MISSING_EXAMPLES,
 } from './files.ts';
+import { VersionExport } from './versions-export.ts';
 
 /** A pack ends with the item that exceeds this size. */
 const PACK_BYTES = 262_144;
 /** An upper bound on an item's framing, and on one keep statement. */
 const OVERHEAD_BYTES = 512;
-/** The versions whose small contents are fetched together. */
-const BATCH_SIZE = 64;
+/** The addresses that are read before yielding to the event loop. */
+const YIELD_EVERY = 64;
+const RECENT_CONTENTS = 16_384;
+/** Unless it is among the recent contents, content up to this size is repeated. That saves a search. */
+const REPEATED_BYTES = 1_024;
 /** 8 GiB of blocks. */
 const RECENT_BLOCKS = 32_768;
 
@@ -67,50 +71,63 @@ type Reference = Pick<Version, 'at' | 'seq' | 'pin' | 'author' | 'timeMs'>;
 
 /** The versions that refer to a content, and what their authors have stated about it. */
 interface Usage {
-  readonly references: readonly Reference[];
-  /** The versions whose authors have not unpinned the content. */
-  readonly kept: readonly Reference[];
+  /** The first version whose author has not unpinned the content. */
+  kept?: Reference;
+  /** The first such version that is required. */
+  required?: Reference;
   /** Whether there are versions, and each one's author unpinned the content after writing it. */
-  readonly isReleased: boolean;
+  isReleased: boolean;
+  /** Whether it is released, and no version is required. */
+  isObsolete: boolean;
 }
 
 /**
  * Exports the versions that exist at the time of this call, even if iteration begins later.
+ * The store drops no version until the iteration ends, or the result is disposed of.
  * An entry's bytes are valid only until the next entry is requested.
  * An error ends the entries early and becomes the summary's `failure`, so that the keys are saved.
  * @throws DRAINING or the reason of `signal`, during iteration.
  */
-export const exportFiles = (
+export function exportFiles(
   records: ExportedRecords,
   signal: AbortSignal = new AbortController().signal,
-): AsyncGenerator<FileEntry, FilesSummary> => new FileExport(records, signal).entries();
+): AsyncGenerator<FileEntry, FilesSummary> {
+  const versions = new VersionExport(records.files.store, records.files.clusterId);
+  const entries = new FileExport(records, versions, signal).entries();
+  return Object.assign(entries, {
+    // A generator that has not started runs none of its code when it is closed.
+    async [Symbol.asyncDispose]() {
+      versions[Symbol.dispose]();
+      await entries.return(undefined as never);
+    },
+  });
+}
 
 class FileExport {
   readonly #records: ExportedRecords;
   readonly #signal: AbortSignal;
-  readonly #end: number;
   readonly #summary: Omit<FilesSummary, keyof FileCounts>;
-  readonly #versions = new Set<VersionId>();
-  readonly #contents = new Set<string>();
+  readonly #versions: VersionExport;
+  /** The last contents that were exported. */
+  readonly #contents = new BoundedMap<string, true>(RECENT_CONTENTS);
   /** The last blocks that were exported. An earlier one is repeated. */
   readonly #blocks = new BoundedMap<string, true>(RECENT_BLOCKS);
   /** Peers that failed a request for small contents, and are not asked again. */
   readonly #failed = new Set<PeerId>();
-  /** The result of `#scanUnpinned`, which runs when it is first needed. */
-  #unpinned: ReadonlyMap<string, readonly Reference[]> | undefined;
-  /** The same for `#scanRequired`. */
+  /** The result of `#scanRequired`, which runs when it is first needed. */
   #required: ReadonlyMap<string, Reference> | undefined;
 
-  constructor(records: ExportedRecords, signal: AbortSignal) {
-    const { end, total } = records.files.store;
+  constructor(records: ExportedRecords, versions: VersionExport, signal: AbortSignal) {
+    const { total } = records.files.store;
     const { isStale } = records.versions;
     this.#records = records;
     this.#signal = signal;
-    this.#end = end;
+    this.#versions = versions;
     this.#summary = { addresses: total.addresses, isStale, missingExamples: [] };
   }
 
   async *entries(): AsyncGenerator<FileEntry, FilesSummary> {
+    using _versions = this.#versions;
     const counts = new FileCounts();
     const pack: FileItem[] = [];
     let [n, size] = [0, 0];
@@ -123,6 +140,7 @@ class FileExport {
       }
       pack.push(item);
       size += 'bytes' in item ? item.bytes.length : 0;
+      size += item.t === 'version' ? (item.floor?.length ?? 0) : 0;
       size += OVERHEAD_BYTES * (1 + ('statements' in item ? item.statements.length : 0));
       if (size < PACK_BYTES) continue;
       size = 0;
@@ -143,70 +161,70 @@ class FileExport {
   }
 
   async *#items(): AsyncGenerator<FileItem> {
-    const { store, purges, contentRecords, self } = this.#records.files;
+    const { purges, contentRecords, self } = this.#records.files;
     await purges.settle();
-    for (let n = 0; n < this.#end;) {
-      const { entries, next } = await readBatch(store, n, BATCH_SIZE, this.#end);
-      if (entries.length < next - n && !store.hasFloors) yield this.#corrupt('a version record');
-      yield* this.#batch(entries.map(([version]) => version));
-      n = next;
+    for await (const batch of this.#versions.batches()) {
+      yield* this.#batch(batch);
       await nextTurn();
     }
+    for (let n = this.#versions.unreadable; n > 0; n--) yield this.#corrupt('a version record');
     // Content can exist without a version, for example if it was announced.
     for await (const bytes of contentRecords()) {
       const pin = contentPin(bytes);
       if (await purges.isRevoked(pin)) continue;
       yield { t: 'record', bytes };
-      if (this.#contents.has(pin) || asBlockList(bytes) === undefined) continue;
+      if (asBlockList(bytes) === undefined || (await this.#isExported(pin))) continue;
       yield* this.#large(pin, bytes, self);
     }
   }
 
-  async *#batch(versions: readonly Version[]): AsyncGenerator<FileItem> {
+  async *#batch(entries: readonly FeedEntry[]): AsyncGenerator<FileItem> {
     const { purges } = this.#records.files;
+    const versions = entries.map(([version]) => version);
     const isRevoked = await Promise.all(versions.map(({ pin }) => purges.isRevoked(pin)));
     const revoked = new Set(versions.map(({ pin }) => pin).filter((_, i) => isRevoked[i]));
     const small = await this.#smallContents(versions.filter(({ pin }) => !revoked.has(pin)));
-    for (const version of versions) {
-      const { id, pin, envelope } = version;
-      if (!this.#isIntact(version)) {
+    for (const entry of entries) {
+      const [version] = entry;
+      const { pin, size } = version;
+      const isNew = pin !== null && !(await this.#isExported(pin, size));
+      const item = await this.#versions.itemFor(entry);
+      if (item === undefined) {
         yield this.#corrupt(labelOf(version));
         continue;
       }
-      if (pin !== null && !this.#contents.has(pin)) {
-        this.#contents.add(pin);
+      if (isNew) {
         const bytes = small.get(pin);
         // A restored host derives the purge from its marker, which is an ordinary version.
         if (revoked.has(pin)) yield { t: 'pruned', pin, statements: [] };
         else if (bytes === undefined) yield* this.#fromRecordStore(pin, version);
         else yield* this.#content(pin, bytes, version);
+        this.#contents.set(pin, true);
       }
-      this.#versions.add(id);
-      yield { t: 'version', bytes: envelope };
+      yield item;
     }
   }
 
-  /** One corrupt row must not make the whole snapshot, with its keys, fail verification. */
-  #isIntact({ id, envelope, parents }: Version): boolean {
-    try {
-      if (openVersion(this.#records.files.clusterId, envelope).id !== id) return false;
-    } catch (thrown) {
-      if (isBadMessage(thrown)) return false;
-      throw thrown;
-    }
-    return parents.every((parent) => this.#versions.has(parent));
+  /** Whether an earlier version has this content. False in case of doubt, because repeats are valid. */
+  async #isExported(pin: string, size = Number.POSITIVE_INFINITY): Promise<boolean> {
+    if (this.#contents.get(pin) !== undefined) return true;
+    if (size <= REPEATED_BYTES) return false;
+    for await (const first of this.#versions.references(pin, this.#signal))
+      return this.#versions.has(first);
+    return false;
   }
 
   async #smallContents(versions: readonly Version[]): Promise<ReadonlyMap<string, Uint8Array>> {
     const { contents, fetcher } = this.#records.files;
     const found = new Map<string, Uint8Array>();
     const wanted = new Set<string>();
-    for (const { pin, size } of versions) {
-      if (pin === null || size > LIMITS.contentBytes || this.#contents.has(pin)) continue;
+    const read = async ({ pin, size }: Version): Promise<void> => {
+      if (pin === null || size > LIMITS.contentBytes) return;
       const bytes = await contents.get(pin);
       if (bytes !== undefined && contentPin(bytes) === pin) found.set(pin, bytes);
-      else wanted.add(pin);
-    }
+      else if (this.#contents.get(pin) === undefined) wanted.add(pin);
+    };
+    await Promise.all(versions.map(read));
     return new Map([...found, ...(await fetcher.findAll(wanted, this.#failed, this.#signal))]);
   }
 
@@ -241,12 +259,11 @@ class FileExport {
     const { owner, statements, isUnpinned } = blocks.describe(pin);
     // A host without a replica sees only unpin statements, and any member can sign one. They save
     // the search for blocks only for old versions, of which pruning can leave thousands.
-    const { references, kept, isReleased } = await this.#usage(pin, version);
-    const isObsolete = isReleased && (await this.#findRequired(references)) === undefined;
+    const { kept, isObsolete } = await this.#usage(pin, version);
     const failure = isObsolete ? { isCertain: true } : yield* this.#readBlocks(list);
     if (failure === undefined) {
       // A restored host deletes content whose owner has unpinned it.
-      return yield { t: 'large', bytes: list, by: owner ?? kept[0]?.author ?? author, statements };
+      return yield { t: 'large', bytes: list, by: owner ?? kept?.author ?? author, statements };
     }
     // With the list, a read reports that the content was deleted.
     if (isUnpinned && version !== undefined) yield { t: 'record', bytes: list };
@@ -285,17 +302,17 @@ class FileExport {
     const { files, content, versions, backends } = this.#records;
     const { statements, isUnpinned, isRemovedHere } = content.blocks.describe(pin);
     this.#required ??= await this.#scanRequired();
-    const { kept, isReleased } = await this.#usage(pin, version);
+    const usage = await this.#usage(pin, version);
     // Another file than that of the first version can have the content in its latest version.
-    const required = (await this.#findRequired(kept)) ?? this.#required.get(pin);
+    const required = usage.required ?? this.#required.get(pin);
     if (required === undefined && (await files.contents.tombstone(pin)) !== undefined)
       return { t: 'pruned', pin, statements };
-    if (isReleased || isRemovedHere) return { t: 'deleted', pin, statements };
+    if (usage.isReleased || isRemovedHere) return { t: 'deleted', pin, statements };
     const isOnline = !versions.isStale && backends.store.usesNetwork;
     const askedAll = isOnline && versions.unreachable.length + this.#failed.size === 0;
     if (isCertain && askedAll && required === undefined)
       return { t: 'deleted', pin, statements: isUnpinned ? statements : [] };
-    const example = required ?? kept[0] ?? version;
+    const example = required ?? usage.kept ?? version;
     this.#addExample(example === undefined ? pin : labelOf(example));
     return { t: 'missing', pin, statements: [] };
   }
@@ -308,41 +325,23 @@ class FileExport {
   async #usage(pin: string, first?: Version): Promise<Usage> {
     const { files, content } = this.#records;
     const { statements, isUnpinned } = content.blocks.describe(pin);
-    const known = first === undefined ? [] : [first];
-    if (!isUnpinned) return { references: known, kept: known, isReleased: false };
-    this.#unpinned ??= await this.#scanUnpinned();
-    // The scan lacks content that was unpinned later, which may have versions besides the first.
-    const scanned = this.#unpinned.get(pin);
-    const references = scanned ?? known;
+    const usage: Usage = { isReleased: false, isObsolete: false };
+    if (first === undefined) return usage;
+    if (!isUnpinned)
+      return { ...usage, kept: first, ...((await this.#isRequired(first)) && { required: first }) };
     const opened = statements.map((bytes) => openStatement(files.clusterId, bytes));
     const unpinnedAt = new Map(opened.map(({ by, at }) => [by, at]));
-    // Both times come from the author's clock.
-    const isBeforeUnpin = ({ author, timeMs }: Reference): boolean =>
-      timeMs <= (unpinnedAt.get(author) ?? -1);
-    return {
-      references,
-      kept: references.filter(({ author }) => !unpinnedAt.has(author)),
-      isReleased: scanned?.every(isBeforeUnpin) ?? false,
-    };
-  }
-
-  /** Returns the exported versions of each unpinned content, by its pin. */
-  async #scanUnpinned(): Promise<ReadonlyMap<string, readonly Reference[]>> {
-    const { files, content } = this.#records;
-    const found = new Map<string, Reference[]>();
-    for (let n = 0; n < this.#end;) {
-      this.#signal.throwIfAborted();
-      const { entries, next } = await readBatch(files.store, n, BATCH_SIZE, this.#end);
-      for (const [{ at, seq, pin, author, timeMs }] of entries) {
-        if (pin === null || !content.blocks.describe(pin).isUnpinned) continue;
-        const references = found.get(pin) ?? [];
-        references.push({ at, seq, pin, author, timeMs });
-        found.set(pin, references);
-      }
-      n = next;
-      await nextTurn();
+    let [isReleased, isRequired] = [true, false];
+    for await (const [version] of this.#versions.references(pin, this.#signal)) {
+      const unpinnedMs = unpinnedAt.get(version.author);
+      // Both times come from the author's clock.
+      isReleased &&= version.timeMs <= (unpinnedMs ?? -1);
+      if (unpinnedMs === undefined) usage.kept ??= version;
+      if (!(await this.#isRequired(version))) continue;
+      isRequired = true;
+      if (unpinnedMs === undefined) usage.required ??= version;
     }
-    return found;
+    return { ...usage, isReleased, isObsolete: isReleased && !isRequired };
   }
 
   /** Returns the required latest versions whose content this host lacks, by its pin. */
@@ -351,7 +350,7 @@ class FileExport {
     const found = new Map<string, Reference>();
     let scanned = 0;
     for await (const [, read] of files.store.scanAddresses('a/')) {
-      if (++scanned % BATCH_SIZE === 0) await nextTurn();
+      if (++scanned % YIELD_EVERY === 0) await nextTurn();
       this.#signal.throwIfAborted();
       const latest = read();
       const { pin } = latest;
@@ -360,11 +359,6 @@ class FileExport {
         found.set(pin, latest);
     }
     return found;
-  }
-
-  async #findRequired(references: readonly Reference[]): Promise<Reference | undefined> {
-    for (const reference of references) if (await this.#isRequired(reference)) return reference;
-    return undefined;
   }
 
   /**

@@ -21,7 +21,7 @@ import { mayWriteAs } from '../../ucxl/agents.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
 import { ContentStore } from '../../ucxl/versions/store/content-store.ts';
 import { VersionStore } from '../../ucxl/versions/store/store.ts';
-import { openVersion } from '../../ucxl/versions/store/version.ts';
+import { openVersion, type Version } from '../../ucxl/versions/store/version.ts';
 import { WantList } from '../../ucxl/versions/store/want-list.ts';
 import { type FileEntry, type FileItem, invalidFiles, itemsOf } from './files.ts';
 
@@ -60,36 +60,54 @@ export async function importFiles(
     mayWrite: (author, { agent }) => mayWriteAs(author, agent),
   });
   const wantList = await WantList.open({ kv, store, contents });
-  const pruned = new Set<string>();
-  let offset = 0;
+  /** The offsets of the versions in the current pack, by their content. */
+  const offsets = new Map<string, number>();
+  store.onAdded(({ pin }, n) => pin !== null && offsets.set(pin, n));
+  /** A content directly precedes its first version, which can be in the next pack. */
+  let prunedBefore: readonly string[] = [];
   for await (const items of importBlocks(root.sub('blocks'), entries, deps)) {
-    for (const item of items) {
-      if (item.t === 'pruned') pruned.add(item.pin);
-      await importDhtRows(root, item, deps);
-    }
+    for (const item of items) await importDhtRows(root, item, deps);
     const small = items.filter((item) => item.t === 'small');
     await contents.put(
       small.map(({ bytes }) => bytes),
       new Map(small.map(({ bytes, by }) => [contentPin(bytes), by])),
     );
-    const versions = items.flatMap((item) =>
-      item.t === 'version' ? openVersion(clusterId, item.bytes) : [],
+    offsets.clear();
+    await importVersions(store, items, clusterId);
+    const prunedHere = items.flatMap((item) => (item.t === 'pruned' ? item.pin : []));
+    const pruned = new Set([...prunedBefore, ...prunedHere]);
+    prunedBefore = prunedHere;
+    const isPruned = await Promise.all(
+      [...offsets.keys()].map(
+        async (pin) => pruned.has(pin) || (await contents.tombstone(pin)) !== undefined,
+      ),
     );
-    for (const admission of await store.add(versions)) {
-      if (admission.state === 'refused') throw invalidFiles(admission.reason.message);
-      if (admission.state === 'early') throw invalidFiles('a version lacks a parent');
-    }
-    // The scan deletes the tombstones of the versions that it sees, so it must come first.
-    await wantList.scan({ persist: versions.length > 0 });
-    const tombstones = new Map<string, number>();
-    for (const { pin } of versions) {
-      if (pin !== null && pruned.has(pin)) tombstones.set(pin, offset);
-      offset++;
-    }
+    // The scan deletes the tombstones of the versions that it sees, so it must come before the drop.
+    await wantList.scan({ persist: true });
+    const tombstones = new Map([...offsets].filter((_, i) => isPruned[i]));
     await contents.drop([...tombstones.keys()], tombstones);
   }
   // Any synced write makes the earlier ones durable.
   await kv.del('~sync', { sync: true });
+}
+
+async function importVersions(
+  store: VersionStore,
+  items: readonly FileItem[],
+  clusterId: ClusterId,
+): Promise<void> {
+  const versions: Version[] = [];
+  for (const { bytes, floor } of items.filter((item) => item.t === 'version')) {
+    const version = openVersion(clusterId, bytes);
+    const statement = floor === undefined ? undefined : openVersion(clusterId, floor);
+    if ((statement ?? version).floor !== undefined)
+      store.noteGaps({ parents: version.parents, floors: statement ? [statement] : [] });
+    versions.push(version);
+  }
+  for (const admission of await store.add(versions)) {
+    if (admission.state === 'refused') throw invalidFiles(admission.reason.message);
+    if (admission.state === 'early') throw invalidFiles('a version lacks a parent');
+  }
 }
 
 /** Stores the blocks, and yields the packs. */

@@ -24,7 +24,7 @@ export const filesSummarySchema = wireObject({
   addresses: field.uint,
   versions: field.uint,
   contents: field.uint,
-  /** The size of all distinct small contents and blocks. */
+  /** The size of the small contents and blocks. One that many versions share is usually saved once. */
   bytes: field.uint,
   /** The contents and versions that could not be read. Deleted content is not missing. */
   missing: field.uint,
@@ -38,9 +38,11 @@ export type FilesSummary = z.infer<typeof filesSummarySchema>;
 
 const upTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 const small = upTo(LIMITS.contentBytes);
+const envelope = upTo(2 * LIMITS.versionBytes);
 const statements = z.array(upTo(1_024)).max(LIMITS.statementsPerContent);
 const itemSchema = z.discriminatedUnion('t', [
-  z.strictObject({ t: z.literal('version'), bytes: upTo(2 * LIMITS.versionBytes) }),
+  /** A version or a compaction record. `floor` is another one, whose floor explains lacking parents. */
+  z.strictObject({ t: z.literal('version'), bytes: envelope, floor: envelope.exactOptional() }),
   /** The content of a version. `by` is the host whose quota it counts against. */
   z.strictObject({ t: z.literal('small'), bytes: small, by: field.peerId }),
   /** A block list, with the keep statements of its content. */

@@ -155,7 +155,7 @@ export class SnapshotMaker {
     const { roster, party, records, signer, clock } = this.#deps;
     const createdAtMs = clock.wallMs();
     // This fixes the set of versions first, so that the roster knows all their authors.
-    const files = exportFiles(records, signal);
+    await using files = exportFiles(records, signal);
     // Without the lock, a rollback during the scan would mix two forks.
     const rosterRows = await roster.exclusive(() => this.#rows('roster'));
     // Verify the roster and the sets as a reader will, so that damage cannot replace a good file.
@@ -204,7 +204,6 @@ export class SnapshotMaker {
         yield writer.add(entry);
     }
 
-    await using _closed = files;
     let next: IteratorResult<FileEntry, FilesSummary> =
       withoutFiles === undefined
         ? await files.next()

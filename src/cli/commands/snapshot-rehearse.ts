@@ -162,9 +162,10 @@ function otherFailure({ file, manifest }: Snapshot, files: FilesReport): BzzzErr
     const message = `snapshot ${file} is intact but incomplete`;
     return new BzzzError('INSUFFICIENT_PARTIES', message, { why, hint: COMPLETE_IT });
   }
-  if (files.missing === 0 && files.versions >= manifest.files.versions) return undefined;
+  // The number of versions can be lower, because a restored host finishes any compaction.
+  if (files.missing === 0 && files.addresses >= manifest.files.addresses) return undefined;
   return new BzzzError('INSUFFICIENT_PARTIES', `not all stored files were restored from ${file}`, {
-    why: `${files.versions} of ${manifest.files.versions} versions are present; without content: ${joinNames(files.missingExamples) || 'none'}`,
+    why: `${files.addresses} of ${manifest.files.addresses} files are present; without content: ${joinNames(files.missingExamples) || 'none'}`,
     hint: 'check that $TMPDIR has free space, and try another snapshot',
   });
 }

@@ -96,6 +96,13 @@ export const isDroppable = (
   latestSeq: number,
 ): boolean => version.seq < latestSeq && version.isPurge !== true && covers(floor, version);
 
+/**
+ * Whether a floor explains why a version lacks its parent with this index. The first parent has the
+ * previous number. The others can have any lower one.
+ */
+export const mayLackParent = (floor: Floor | undefined, { seq }: Rank, index: number): boolean =>
+  firstKept(floor) >= (index === 0 ? Math.max(2, seq) : 2);
+
 const ROW_BYTES = 8_192;
 const latestRow = z.strictObject({
   at: z.string(),
@@ -226,8 +233,7 @@ async function loadParents(
   const parents: Version[] = [];
   for (const [i, id] of version.parents.entries()) {
     const parent = await context.version(id);
-    // The first parent has the previous number. The others can have any lower one.
-    const mayBeDropped = firstKept(floor) >= (i === 0 ? Math.max(2, seq) : 2);
+    const mayBeDropped = mayLackParent(floor, version, i);
     if (parent !== undefined) parents.push(parent);
     else if (!mayBeDropped || !context.isInGap(id) || seq > context.maxSeq) return undefined;
   }

@@ -914,6 +914,12 @@ export class VersionStore {
     return (await this.#deps.kv.get(rowKeys.id(id))) !== undefined;
   }
 
+  /** Returns the feed offset of a version that `isLive`. */
+  async offsetOfVersion(id: VersionId): Promise<number | undefined> {
+    const row = await this.#deps.kv.get(rowKeys.id(id));
+    return row && readNumber(row);
+  }
+
   /** Yields the version ids that start with this byte, given in hex. */
   async *idsInRange(byte: string): AsyncGenerator<VersionId> {
     const prefix = rowKeys.id(byte);
