@@ -476,6 +476,8 @@ export class Resolver {
     const isBlock = failure.details.piece !== undefined;
     const unreachable = consistent ? contentUnreachable(target) : failure;
     const version = selected ?? (await versions.withContent(at, pin));
+    const dropped = version === undefined && (await versions.droppedError(target));
+    if (dropped) return dropped;
     if (version === undefined) return isBlock && details.isGivenUp !== true ? unreachable : thrown;
     if (versions.isDeleted(version)) {
       if (selected === undefined) return thrown;

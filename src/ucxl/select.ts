@@ -207,7 +207,7 @@ export function erasedByPurge(address: ConcreteAddress, { version, marker }: Pur
   });
 }
 
-/** GONE for an old version whose content was deleted by the retention policy. */
+/** GONE for an old version whose content was deleted while its record stayed. */
 export function prunedByRetention(
   address: ConcreteAddress,
   { seq, author, timeMs }: VersionMetadata,
@@ -215,7 +215,7 @@ export function prunedByRetention(
   const time = new Date(timeMs).toISOString();
   return new BzzzError('GONE', `the content at ${format(address)} has been pruned`, {
     why: `none of the reachable hosts has the content of version ${seq}, written by ${author} at ${time}`,
-    hint: 'read a newer version; BZZZ_KEEP_VERSIONS sets how many versions are kept',
+    hint: 'read a newer version',
     details: { version: seq, writer: author, time },
   });
 }

@@ -5,6 +5,7 @@
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
+import type { BzzzError } from '../base/errors.ts';
 import type { ConcreteAddress } from './address.ts';
 
 /** The metadata of one version. */
@@ -64,9 +65,11 @@ export interface VersionReader {
   purgedContent(pin: string): Promise<Purged | undefined>;
   /** Returns the newest version of an address that has this content, including siblings. */
   withContent(at: string, pin: string): Promise<VersionMetadata | undefined>;
+  /** If an address has dropped versions, returns the error for a read of one. */
+  droppedError(address: ConcreteAddress): Promise<BzzzError | undefined>;
   /** Whether the latest version of an address has this content. */
   isLatestContent(at: string, pin: string): Promise<boolean>;
-  /** Whether an operator or a retention policy has released the large content of a version. */
+  /** Whether its author or an operator has released the large content of a version. */
   isDeleted(version: VersionMetadata): boolean;
   /** Asks all members. True only if every one responds without a complete copy of the content. */
   isLost(version: VersionMetadata): Promise<boolean>;

@@ -213,6 +213,13 @@ export function createVersions(deps: VersionNetworkDeps) {
     eraser,
     uploads,
     cautiousWallMs,
+    largeSpace() {
+      const { usedBytes: used } = deps.blocks.status();
+      const capacity = Math.max(0, quotasOf(settings.current.storageCapacity).large - used);
+      // The other members grant this host a share.
+      const quota = members().length > 1 ? deps.blocks.spaceFor(signer.peerId).quota : capacity;
+      return { used, capacity, quota };
+    },
     makeRoom: () => retention.makeRoom(),
     exchange,
     writer,

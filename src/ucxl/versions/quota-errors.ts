@@ -7,16 +7,20 @@ import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { sizeText } from '../../base/size-text.ts';
+import type { Room } from '../../dht/peer-space.ts';
 import type { Address } from '../address.ts';
 import { parseSeries } from '../parse.ts';
-import { MAKE_ROOM } from './store/quota.ts';
+import type { Size } from './store/histories.ts';
+import { fairUseError, MAKE_ROOM } from './store/quota.ts';
 import type { AddressSize, VersionStore } from './store/store.ts';
 
 export interface QuotaErrorsDeps {
-  readonly store: Pick<VersionStore, 'largest'>;
+  readonly store: Pick<VersionStore, 'largest' | 'history' | 'sizeOfUser'>;
   readonly clock: Clock;
   /** Frees what may be freed, if the store is nearly full. */
   readonly makeRoom?: () => Promise<void>;
+  /** The bytes of large content on this host, and the room for more of its own. */
+  readonly largeSpace?: () => Room & { readonly used: number };
 }
 
 const NAMED = 3;
@@ -36,6 +40,25 @@ export class QuotaErrors {
   async makeRoom(): Promise<void> {
     // The write then reports its own failure, which is the full store or the same cause.
     await this.#deps.makeRoom?.().catch(() => {});
+  }
+
+  /**
+   * The store applies this rule to records and small contents. Large content is stored before its version.
+   * @throws TOO_LARGE.
+   */
+  async requireFairUseOfLarge(at: string, user: string | undefined): Promise<void> {
+    const { store, largeSpace } = this.#deps;
+    const space = largeSpace?.();
+    // A full store has its own error, and still accepts a copy of existing content.
+    if (space === undefined || Math.min(space.quota, space.capacity) <= 0) return;
+    const check = (kind: 'address' | 'user', who: string, { large }: Size) =>
+      fairUseError(kind, who, Math.min(large, space.used), space);
+    const error =
+      check('address', at, await store.history(at)) ??
+      (user === undefined
+        ? undefined
+        : check('user', `user ${user}`, await store.sizeOfUser(user)));
+    if (error !== undefined) throw error;
   }
 
   /** Returns the error to throw for a write that failed with TOO_LARGE. */

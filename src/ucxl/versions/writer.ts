@@ -45,7 +45,7 @@ import type { ProposeOptions } from './conditional/proposer.ts';
 import type { Purges } from './erase/purges.ts';
 import type { Exchange } from './exchange.ts';
 import { type ContentStore, chargeOf } from './store/content-store.ts';
-import { includes } from './store/floor.ts';
+import { includes, mergeFloors } from './store/floor.ts';
 import { latestVersion } from './store/mainline.ts';
 import { isExempt } from './store/quota.ts';
 import type { Content } from './store/rows.ts';
@@ -237,8 +237,10 @@ export class VersionWriter {
     const { store } = this.#deps;
     const history = await store.history(at);
     const heads = await store.topHeads(at, LIMITS.versionParents);
+    // A head may have arrived since the history was read.
+    const floor = heads.reduce((all, head) => mergeFloors(all, head.floor), history.floor);
     // A floor must not cover a version without its ancestors.
-    return { heads, history: store.isIndexed ? history : { ...history, seen: [] } };
+    return { at, heads, floor, seen: store.isIndexed ? history.seen : [] };
   }
 
   /**
@@ -317,7 +319,7 @@ export class VersionWriter {
   async #replacesOlder(at: string, options: WriteOptions): Promise<boolean> {
     const state = await this.#stateOf(at);
     const floor = floorOfWrite(state, options);
-    return floor !== undefined && isExempt({ pin: '', floor }, state.history.floor);
+    return floor !== undefined && isExempt({ pin: '', floor }, state.floor);
   }
 
   async #commit(at: string, input: VersionInput, options: WriteOptions): Promise<Committed> {

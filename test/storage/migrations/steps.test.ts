@@ -146,11 +146,3 @@ it.each([
   const rows = { 'node!boot': encode(7), 'versions!z/b': encode(run), 'versions!z/p/pin': EMPTY };
   expect(await keysOf((await migrated(rows)).sub('versions'))).toEqual(['z/p/pin', ...todo]);
 });
-
-it.each([
-  ['', undefined],
-  [PEER, EMPTY],
-])('a candidate for pruning with the author %j decides on a new scan', async (author, cursor) => {
-  const root = await migrated({ 'versions!x': EMPTY, 'versions!x/1/pin': utf8Bytes(author) });
-  expect(await root.get('versions!x')).toEqual(cursor);
-});

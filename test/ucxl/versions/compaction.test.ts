@@ -190,6 +190,34 @@ describe('compact', () => {
     expect(await numbersOn(a)).toEqual([2, 6, 7, 8]);
   });
 
+  it('leaves one record of a deleted address', async () => {
+    const { lan, a, api, settle } = await cluster();
+    await write([a], 3);
+    await api(a).remove(PAGE);
+    for (let n = 0; n < 2; n++)
+      expect(await api(a).compact(1)).toMatchObject({ version: 5, first: 5 });
+    await settle();
+    for (const { store, contents } of lan.hosts)
+      expect([store.count, contents.usage.bytes]).toEqual([1, 0]);
+  });
+
+  it('ignores the floor of an observer', async () => {
+    const { lan, a, b, c, isolate, settle } = await cluster();
+    await write([a], 3);
+    isolate(b);
+    await write([a], 3);
+    lan.observers.add(c.signer.peerId);
+    await c.writer.compact(PAGE, { keep: 1, mayDrop: true });
+    await c.compactor.flush();
+    isolate(a);
+    await b.exchange.antiEntropy.sync(c.signer.peerId);
+    await b.compactor.flush();
+    expect(await numbersOn(b)).toEqual([1, 2, 3]);
+    isolate();
+    await settle();
+    expect(await numbersOn(b)).toEqual([1, 2, 3, 4, 5, 6]);
+  });
+
   it('covers versions that were stored without summaries', async () => {
     const lan = new TestLan();
     let a = await lan.add('a');
@@ -197,11 +225,12 @@ describe('compact', () => {
     await putText(a, 'a 1', { at: OTHER });
     for (const prefix of ['m/', 'z/r/', 'unindexed'])
       for (const [key] of await Array.fromAsync(a.kv.entries(prefix))) await a.kv.del(key);
+    for (const key of ['x', 'x/1/pin', 'n/pin/1']) await a.kv.put(key, new Uint8Array());
     a = await lan.restart(a);
     const compact = () => versionsOf(lan, a).compact(parseConcrete(PAGE), 1, { mayDrop: true });
     expect((await errorOf(compact)).code).toBe('BUSY');
     await a.compactor.flush();
-    expect(a.store.count).toBe(301);
+    expect([a.store.count, await a.kv.get('x/1/pin')]).toEqual([301, undefined]);
     await compact();
     await a.compactor.flush();
     expect([await numbersOn(a), await a.contents.has(pinOf('a 1'))]).toEqual([[300], true]);

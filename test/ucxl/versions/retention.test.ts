@@ -1,7 +1,7 @@
 /** The settings `versions.keep` and `versions.keep_age` drop what every member allows, and nothing else. */
 import { expect, it } from 'vitest';
+import type { RetentionRule } from '../../../src/ucxl/versions/erase/member-rules.ts';
 import { VersionRetention } from '../../../src/ucxl/versions/erase/retention.ts';
-import type { RetentionRule } from '../../../src/ucxl/versions/sync/member-rules.ts';
 import { quietLogger } from '../../support/world.ts';
 import { numbersOn, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 

@@ -16,6 +16,7 @@ import { type Configurations, currentOf } from '../../../src/roster/quorums.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
 import { Compactor } from '../../../src/ucxl/versions/erase/compactor.ts';
+import type { RetentionRule } from '../../../src/ucxl/versions/erase/member-rules.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
 import { Uploads } from '../../../src/ucxl/versions/erase/uploads.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
@@ -24,7 +25,6 @@ import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts'
 import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { verifyVersions } from '../../../src/ucxl/versions/store/version.ts';
 import { WantList } from '../../../src/ucxl/versions/store/want-list.ts';
-import type { RetentionRule } from '../../../src/ucxl/versions/sync/member-rules.ts';
 import { Versions, type VersionsDeps } from '../../../src/ucxl/versions/versions.ts';
 import {
   VersionWriter,

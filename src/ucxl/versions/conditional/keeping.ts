@@ -12,8 +12,8 @@ import {
   keptCount,
   mergeVectors,
   NO_FLOOR,
+  type Vector,
 } from '../store/floor.ts';
-import type { History } from '../store/histories.ts';
 import type { Version } from '../store/version.ts';
 
 export interface Keeping {
@@ -25,9 +25,11 @@ export interface Keeping {
   readonly mayDrop?: boolean;
 }
 
-/** The history must be read before the heads, so that they descend from everything that it has seen. */
 export interface AddressState {
-  readonly history: Pick<History, 'at' | 'floor' | 'seen'>;
+  readonly at: string;
+  readonly floor: Floor | undefined;
+  /** It must be read before the heads, so that they descend from every version that it covers. */
+  readonly seen: Vector;
   readonly heads: readonly Version[];
 }
 
@@ -39,20 +41,20 @@ const MAX_PARENTS = LIMITS.versionParents / 2;
  * @throws UNAUTHORISED or BAD_REQUEST if the write would drop versions without being asked to.
  */
 export function floorOfWrite(state: AddressState, options: Keeping): Floor | undefined {
-  const { history, heads } = state;
+  const { at, seen, heads } = state;
   const floor = withKeep(state, options);
   const seq = 1 + (heads[0]?.seq ?? 0);
   const onlyExpire = heads.every(({ pin, ttlMs }) => pin === null || ttlMs !== undefined);
   const followsExpiring = onlyExpire && heads[0]?.ttlMs !== undefined;
   if (options.ttlMs !== undefined && floor?.keep !== 1 && !followsExpiring && hasHistory(state)) {
-    throw new BzzzError('BAD_REQUEST', `${history.at} has versions that do not expire`, {
+    throw new BzzzError('BAD_REQUEST', `${at} has versions that do not expire`, {
       why: 'a value that expires keeps no history, so the write would drop them',
       hint: 'use another path, or add --keep 1 to drop them',
     });
   }
   const kept = options.ttlMs !== undefined || followsExpiring ? 1 : floor?.keep;
   if (kept === undefined || heads.length > MAX_PARENTS) return undefined;
-  return raise(floor ?? NO_FLOOR, history, seq - keptCount(kept) + 1, seq);
+  return raise(floor ?? NO_FLOOR, seen, seq - keptCount(kept) + 1, seq);
 }
 
 /**
@@ -60,32 +62,27 @@ export function floorOfWrite(state: AddressState, options: Keeping): Floor | und
  * @param first the oldest number to keep. @default by `keep`
  */
 export function floorOfCompaction(state: AddressState, options: Keeping, first?: number): Floor {
-  const { history, heads } = state;
+  const { seen, heads } = state;
   const floor = withKeep(state, options) ?? NO_FLOOR;
   const seq = heads[0]?.seq ?? 0;
   const wanted = heads.length > MAX_PARENTS ? 0 : (first ?? seq - keptCount(floor.keep) + 1);
-  return raise(floor, { seen: below(history.seen, seq, heads) }, wanted, seq);
+  return raise(floor, below(seen, seq, heads), wanted, seq);
 }
 
-const raise = (
-  floor: Floor,
-  { seen }: Pick<History, 'seen'>,
-  first: number,
-  seq: number,
-): Floor => ({
+const raise = (floor: Floor, seen: Vector, first: number, seq: number): Floor => ({
   ...floor,
   marks: below(mergeVectors(floor.marks, below(seen, first)), seq),
 });
 
 /** Whether the address has anything but the deletion that ended its last value. */
-function hasHistory({ history, heads }: AddressState): boolean {
+function hasHistory({ floor, heads }: AddressState): boolean {
   const [latest] = heads;
   if (latest === undefined) return false;
-  return heads.some(({ pin }) => pin !== null) || firstKept(history.floor) < latest.seq;
+  return heads.some(({ pin }) => pin !== null) || firstKept(floor) < latest.seq;
 }
 
 function withKeep(state: AddressState, { keep: given, mayDrop }: Keeping): Floor | undefined {
-  const { at, floor } = state.history;
+  const { at, floor } = state;
   if (given === undefined) return floor;
   const keep = given === 'all' ? KEEP_ALL : given;
   const { keep: before, revision, marks } = floor ?? NO_FLOOR;

@@ -15,8 +15,8 @@ import { firstKept } from '../store/floor.ts';
 import type { History } from '../store/histories.ts';
 import { NEARLY_FULL } from '../store/quota.ts';
 import type { VersionStore } from '../store/store.ts';
-import type { MemberRules, RetentionRule } from '../sync/member-rules.ts';
 import type { Compactor } from './compactor.ts';
+import type { MemberRules, RetentionRule } from './member-rules.ts';
 
 export interface RetentionDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: VersionStore;

@@ -426,7 +426,7 @@ export class CatchUp {
       // If a parent is missing too, older ancestors probably are, so request them in bulk.
       const past = request > 1 ? { past: true } : {};
       const response = await client.get({ ids, pins: [], ...past });
-      const versions = await verify(response);
+      const versions = await verify(response, client.peer);
       for (const id of response.dropped ?? []) dropped.add(id);
       for (const version of versions) {
         received?.(version, client.peer);

@@ -12,11 +12,12 @@
 import type { VersionId } from '../../../base/brands.ts';
 import { Listeners } from '../../../base/listeners.ts';
 import type { KeyValue } from '../../../base/ports.ts';
-import { seriesId } from '../../address.ts';
+import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import { isDroppable, type LatestEntry, removeVersion, unindexRequest } from './admission.ts';
 import type { ContentBatch } from './content-store.ts';
 import type { CounterChanges } from './counters.ts';
+import type { Duplicates } from './duplicates.ts';
 import { firstKept, includes } from './floor.ts';
 import { type HistoryChanges, loadHistory } from './histories.ts';
 import { encodeFeedRow, isCorruption, rankInKey, readNumber, rowKeys } from './rows.ts';
@@ -35,9 +36,10 @@ export interface DropsDeps {
   readonly store: {
     at(n: number): Promise<Version>;
     version(id: VersionId): Promise<Version | undefined>;
-    latest(address: ReturnType<typeof parseSeries>): Promise<LatestEntry | undefined>;
+    latest(address: Address): Promise<LatestEntry | undefined>;
     statementsOf(at: string): Promise<readonly Version[]>;
     isReferenced(pin: string): Promise<boolean>;
+    readonly duplicates: Pick<Duplicates, 'forget'>;
   };
   /** Commits `work`, and then calls the function that it returned, before any other commit. */
   readonly edit: (work: (edit: Edit) => Promise<() => void>) => Promise<void>;
@@ -152,6 +154,7 @@ export class Drops {
           this.#hasBacklog = isFull;
           for (const { id } of dropped) this.#dropped.set(id, this.#deps.now());
           for (const { at, sweep, from } of steps) {
+            this.#deps.store.duplicates.forget(at);
             // An unfinished address goes to the back, so that a long history delays no other.
             this.#due.delete(at);
             sweep.from = from;

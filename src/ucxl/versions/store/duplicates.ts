@@ -98,6 +98,16 @@ export class Duplicates {
     if (updated !== undefined) this.#cache(version.at, updated);
   }
 
+  /** Call this when versions of an address have been dropped. */
+  forget(at: string): void {
+    // Most indexes are empty, and building one again takes a pass over the history.
+    const clear = (index: CopyIndex): void => {
+      if (index.size > 0) this.#indexes.delete(at);
+    };
+    // `#cache` handles a failed scan.
+    this.#indexes.get(at)?.then(clear, () => {});
+  }
+
   /** Returns undefined if the address has no versions. */
   async viewOf(address: Address): Promise<AddressView | undefined> {
     const { store, nextTurn } = this.#deps;

@@ -163,15 +163,7 @@ export class Mainline {
     const wanted = { version: distance, back: base - distance, forward: base + distance };
     const seq = temporal.form in wanted ? wanted[temporal.form as keyof typeof wanted] : 1;
     if (seq < 1 || Math.min(seq, base) >= first) return outOfRange(address, this.#latest, first);
-    return new BzzzError(
-      'GONE',
-      `version ${formatTemporal(temporal)} of ${series(address)} is not kept`,
-      {
-        why: `the versions before ${first} were dropped`,
-        hint: `run \`bzzz history '${series(address)}'\` to list the versions`,
-        details: { dropped: true, first, last: this.#latest.seq },
-      },
-    );
+    return droppedError(address, first, this.#latest.seq);
   }
 
   async includes({ seq, id }: Rank): Promise<boolean> {
@@ -198,6 +190,18 @@ export class Mainline {
     return undefined;
   }
 }
+
+/** The error for an address that selects a version before `first`, or may do so. */
+export const droppedError = (address: ConcreteAddress, first: number, last: number): BzzzError =>
+  new BzzzError(
+    'GONE',
+    `version ${formatTemporal(address.temporal)} of ${series(address)} is not kept`,
+    {
+      why: `the versions before ${first} were dropped`,
+      hint: `run \`bzzz history '${series(address)}'\` to list the versions`,
+      details: { dropped: true, first, last },
+    },
+  );
 
 /** The error for an address that selects a version that does not exist. */
 function outOfRange(address: ConcreteAddress, { seq, timeMs }: Version, first: number): BzzzError {

@@ -298,6 +298,11 @@ export class VersionStore {
     return largest;
   }
 
+  /** The bytes of a user's versions. */
+  sizeOfUser(name: string): Promise<Size> {
+    return new HistoryChanges(new WriteBatch(this.#deps.kv)).ofUser(name);
+  }
+
   async floorOf(at: string): Promise<Floor | undefined> {
     return this.hasFloors ? (await this.history(at)).floor : undefined;
   }
@@ -309,9 +314,11 @@ export class VersionStore {
   /** Returns the heads and the compaction records that state the floor of an address. */
   async statementsOf(at: string): Promise<readonly Version[]> {
     const { compactions } = await this.history(at);
-    const records = await Promise.all(compactions.map((id) => this.version(id)));
-    const all = [...(await this.topHeads(at, LIMITS.versionParents)), ...records];
-    return all.flatMap((one) => (one?.floor === undefined ? [] : one));
+    const heads = await this.topHeads(at, LIMITS.versionParents);
+    // A version with very many parents has no room for a floor.
+    const parents = heads[0]?.floor === undefined ? (heads[0]?.parents ?? []) : [];
+    const others = await Promise.all([...parents, ...compactions].map((id) => this.version(id)));
+    return [...heads, ...others].flatMap((one) => (one?.floor === undefined ? [] : one));
   }
 
   /** Returns what another host needs to add these versions without their dropped parents. */

@@ -104,10 +104,18 @@ export class Ingester {
   }
 
   /** Like `verify`, for a peer's response. The versions can then be added without dropped parents. */
-  async open({ versions, dropped, floors = [] }: GetResponse): Promise<readonly Version[]> {
+  async open(
+    { versions, dropped, floors = [] }: GetResponse,
+    from: PeerId,
+  ): Promise<readonly Version[]> {
     const verified = await this.verify(versions);
-    if (dropped !== undefined)
-      this.#deps.store.noteGaps({ parents: dropped, floors: await this.verify(floors) });
+    if (dropped === undefined) return verified;
+    const stated = await this.verify(floors);
+    const forbidden = await this.#forbidden(stated, from);
+    this.#deps.store.noteGaps({
+      parents: dropped,
+      floors: stated.filter((one) => !forbidden.has(one)),
+    });
     return verified;
   }
 

@@ -26,12 +26,12 @@ import { equalBytes, toHex } from '../../../base/bytes.ts';
 import type { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { differingRanges } from '../../../base/reconciliation.ts';
+import type { MemberRules } from '../erase/member-rules.ts';
 import type { Admission } from '../store/admission.ts';
 import type { Cursor } from '../store/incarnations.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import type { SmallContentFetcher } from './content-fetcher.ts';
-import type { MemberRules } from './member-rules.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
 import { type SyncDeps, VersionSyncClient } from './sync-client.ts';
 import { type GetResponse, MAX_IDS, MAX_WANTS, nextOffset } from './wire.ts';
@@ -42,7 +42,7 @@ export interface PullReplicatorDeps extends SyncDeps {
   readonly buffers: ReceiveBuffers;
   readonly rules: Pick<MemberRules, 'note'>;
   /** Verifies the versions of a response, and skips invalid ones. */
-  readonly verify: (response: GetResponse) => Promise<readonly Version[]>;
+  readonly verify: (response: GetResponse, from: PeerId) => Promise<readonly Version[]>;
   /** Stores versions that a peer sent, parents first. */
   readonly add: (versions: readonly Version[], from: PeerId) => Promise<readonly Arrival[]>;
 }
@@ -231,7 +231,7 @@ export class PullReplicator {
       const batch = ids.slice(at, at + MAX_WANTS);
       const response = await client.get({ ids: batch, pins: [] });
       const { done, dropped } = response;
-      const verified = await this.#deps.verify(response);
+      const verified = await this.#deps.verify(response, client.peer);
       const missed = new Set(dropped).difference(new Set(verified.map(({ id }) => id)));
       const covered = new Set(batch.slice(0, done)).difference(missed);
       if (covered.size < Math.min(done, batch.length)) client.missed++;

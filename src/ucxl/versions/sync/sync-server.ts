@@ -8,12 +8,12 @@ import type { Topic } from '../../../base/budgets.ts';
 import { equalBytes, toHex } from '../../../base/bytes.ts';
 import { errorText, isBadMessage } from '../../../base/errors.ts';
 import type { Direct, Logger } from '../../../base/ports.ts';
+import type { MemberRules } from '../erase/member-rules.ts';
 import type { ContentStore } from '../store/content-store.ts';
 import { isCorruption } from '../store/rows.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
-import type { MemberRules } from './member-rules.ts';
 import type { PageSizes } from './page-sizes.ts';
 import { syncDisabled } from './sync-client.ts';
 import {

@@ -30,8 +30,8 @@ import {
 } from '../../../base/reconciliation.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import type { SyncStatus } from '../../../roster/quorums.ts';
+import { type MemberRule, memberRuleSchema } from '../erase/member-rules.ts';
 import type { Cursor } from '../store/incarnations.ts';
-import { type MemberRule, memberRuleSchema } from './member-rules.ts';
 
 export const TOPICS = {
   push: 'versions/new',
