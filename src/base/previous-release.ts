@@ -108,6 +108,9 @@ export function explicitConsistency(
 export const chosenConsistency = (route: string, consistent: boolean): { consistent?: string } =>
   FILE_READ.test(route) ? { consistent: String(consistent) } : {};
 
+/** A daemon of 0.7 rejects a watch cursor that has positions in several feeds. */
+export const REJECTS_PEER_POSITIONS: boolean = true;
+
 /** A daemon of 0.7 lists only its own copy of the files, and rejects `consistent` for a listing. */
 export const rejectsConsistent = ({ details }: BzzzError): boolean =>
   details.wants === 'no field named consistent';

@@ -87,7 +87,7 @@ export interface ResolverDependencies extends ReaderDependencies {
 }
 
 /** Metadata of the record or content at an address. */
-interface ResolvedMeta {
+interface ResolvedMeta extends Pick<VersionMetadata, 'keep' | 'ttlMs'> {
   /** The requested address in canonical form, with `self` expanded and the fragment removed. */
   readonly address: string;
   /**
@@ -420,7 +420,7 @@ export class Resolver {
     // Check first: a sync that ends during the read does not make its result current.
     const stale = options.consistent !== true && (options.caughtUp === false || versions.isStale);
     const { version, siblings, conflicts, purgedBy } = await versions.find(target);
-    const { pin, seq, type, author, by, timeMs } = version;
+    const { pin, seq, type, author, by, timeMs, keep, ttlMs } = version;
     if (pin === null) throw addressDeleted(target, version, siblings, { conflicts, stale });
     if (purgedBy !== undefined) throw erasedByPurge(target, { version, marker: purgedBy });
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
@@ -433,6 +433,8 @@ export class Resolver {
       version: seq,
       writer: author,
       ...(by && { by }),
+      ...(keep && { keep }),
+      ...(ttlMs && { ttlMs }),
       stale,
       ...(conflicts > 0 && { conflicts }),
       address: format({ ...target, fragment: '' }),

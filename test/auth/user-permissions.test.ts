@@ -192,6 +192,46 @@ describe('a path permission', () => {
     );
   });
 
+  it('lists values by plain path, and continues with a watch', async () => {
+    const client = await as('reader');
+    for (const address of ['docs/values/ä', 'private/values/b'])
+      await put({ address, bytes: '6869', type: 'text/plain' });
+    const { json } = await client.call(`${get('discover', '*/values')}&values=true`);
+    const { found, cursor } = json.response.data;
+    const value = { path: 'docs/values/ä', bytes: '6869', size: 2, type: 'text/plain' };
+    expect(found).toMatchObject([value]);
+    await put({ address: 'docs/values/c', bytes: '0a0b' });
+    const stream = await client.open(`${get('watch', 'docs/values')}&values=true&from=${cursor}`);
+    let text = '';
+    for await (const chunk of stream) {
+      text += chunk;
+      if (text.includes('event: put')) break;
+    }
+    expect(text).toMatch(/"path":"docs\/values\/c".*"bytes":"0a0b"/);
+    expect(await client.status(get('get', 'docs/../private/values/b'))).toBe(403);
+  });
+
+  it('drops history only with the permission operate', async () => {
+    const client = await as('writer');
+    const write = (path: string, more = {}) =>
+      client.call('POST /v1/records/put', { ...file(path), ...more });
+    const read = async (verb: string, path: string) =>
+      (await client.call(get(verb, path))).json.response.data;
+    for (let n = 0; n < 4; n++) await write('docs/long');
+    expect((await write('docs/long', { keep: 1 })).json.error.code).toMatch('UNAUTHORISED');
+    const compact = { address: 'docs/long', keep: 2 };
+    expect((await client.call('POST /v1/records/compact', compact)).status).toBe(403);
+    expect(await world.target.call('POST', '/v1/records/compact', compact)).toMatchObject({
+      response: { data: { address: at('docs/long'), version: 4, keep: 2, first: 3 } },
+    });
+    expect(await read('get', 'docs/long')).toMatchObject({ version: 4, keep: 2 });
+    await put({ ...file('docs/long'), keep: 1 });
+    expect(await read('history', 'docs/long')).toMatchObject([{ version: 5, keep: 1 }]);
+    await client.call('POST /v1/records/put?ttlMs=600000&keep=1', file('docs/brief'));
+    expect(await read('resolve', 'docs/brief')).toMatchObject({ ttlMs: 600_000, keep: 1 });
+    expect(await read('history', 'docs/brief')).toMatchObject([{ ttlMs: 600_000 }]);
+  });
+
   it('filters a watch', async () => {
     const stream = await (await as('reader')).open(get('watch', at('**')));
     await put(file('private/watched'));

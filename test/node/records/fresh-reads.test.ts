@@ -61,13 +61,12 @@ async function setup(
   });
   const read = (options: OpenOptions = STALE, at = PAGE) =>
     lan.runUntilSettled(reads.open(at, options));
+  const pattern = parseSearchPattern('ucxl://any:any@any:any/**');
   const list = (options = {}) =>
     lan.runUntilSettled(
       reads.list(options, async (writeBack) => {
-        const { entries } = await versions.discover(
-          parseSearchPattern('ucxl://any:any@any:any/**'),
-        );
-        await writeBack?.(entries);
+        const { entries } = await versions.discover(pattern);
+        await writeBack?.(entries, { pattern, next: undefined });
         return entries;
       }),
     );

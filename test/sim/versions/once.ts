@@ -74,7 +74,7 @@ export function checkEvents(
   events: readonly WatchedVersion[],
   fail: Fail,
 ): void {
-  const byOffset = new Map(events.map((one) => [Number(one.cursor.split('.')[1]) - 1, one]));
+  const byOffset = new Map(events.map((one) => [Number(one.cursor.split(/[.-]/)[1]) - 1, one]));
   if (byOffset.size !== events.length) fail('a watch has two events with one cursor');
   const seen = new Set<string>();
   const latest = new Map<string, Version>();

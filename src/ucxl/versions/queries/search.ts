@@ -1,7 +1,7 @@
 /**
  * Searches this host's index of UCXL addresses (`ucxl://agent:role@project:task/path`) by pattern,
  * one page at a time. The index is sorted by project, task, agent, role and path, so a pattern with
- * a literal prefix scans only that key range.
+ * a literal prefix scans only that key range. Deleted addresses have an index of their own.
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
@@ -12,6 +12,7 @@ import { matchesPattern } from '../../pattern.ts';
 import type { LatestEntry } from '../store/admission.ts';
 import { rowKeys } from '../store/rows.ts';
 import type { VersionStore } from '../store/store.ts';
+import type { Version } from '../store/version.ts';
 
 export interface SearchOptions {
   /** The `next` value of the previous page. */
@@ -20,15 +21,25 @@ export interface SearchOptions {
   readonly removed?: boolean;
   /** Hides the other addresses, also from `next`. */
   readonly isVisible?: ((address: Address) => boolean) | undefined;
-  /** Adds `by` and `request`. The index lacks them, so that reads each version. */
+  /** Adds `by`, `request` and `isExpiry`. The index lacks them, so that reads each version. */
   readonly withUsers?: boolean;
   /** Ends the page early if its small contents are large in total. */
   readonly values?: boolean;
-  /** Receives each match, including the deleted addresses that the page leaves out. */
+  /** Receives each match that was read, even if it is a deletion that the page leaves out. */
   readonly onMatch?: ((entry: LatestEntry) => void) | undefined;
 }
 
-type SearchEntry = LatestEntry & { readonly request?: string; readonly conflicts?: number };
+type SearchEntry = LatestEntry &
+  Pick<Version, 'request' | 'isExpiry'> & { readonly conflicts?: number };
+
+/** The addresses that one page covers. */
+export interface PageRange extends Pick<SearchOptions, 'after' | 'isVisible'> {
+  readonly pattern: Address;
+  readonly next: string | undefined;
+}
+
+type Index = Pick<VersionStore, 'scanAddresses'>;
+type Rows = ReturnType<Index['scanAddresses']>;
 
 export interface SearchPage {
   readonly entries: readonly SearchEntry[];
@@ -77,8 +88,13 @@ export async function searchLatest(
   if (options.withUsers !== true) return page;
   const entries: SearchEntry[] = [];
   for (const entry of page.entries) {
-    const { by, request } = (await store.version(entry.id)) ?? {};
-    entries.push({ ...entry, ...(by && { by }), ...(request && { request }) });
+    const { by, request, isExpiry } = (await store.version(entry.id)) ?? {};
+    entries.push({
+      ...entry,
+      ...(by && { by }),
+      ...(request && { request }),
+      ...(isExpiry && { isExpiry }),
+    });
     if (entries.length % YIELD_EVERY === 0) await nextTurn();
   }
   return { ...page, entries };
@@ -93,7 +109,7 @@ async function searchIndex(
   const isIncluded = (entry: LatestEntry | undefined): entry is LatestEntry =>
     entry !== undefined && (removed || entry.pin !== null);
   const prefix = prefixOf(pattern);
-  const last = after === undefined ? undefined : rowKeys.address(parseSeries(after));
+  const last = keyOf(after);
   if (prefix === rowKeys.address(pattern)) {
     const entry = isVisible(pattern) ? await store.latest(pattern) : undefined;
     if (entry !== undefined) onMatch?.(entry);
@@ -102,7 +118,9 @@ async function searchIndex(
   const entries: LatestEntry[] = [];
   let rows = 0;
   let bytes = 0;
-  for await (const [key, read] of store.scanAddresses(prefix, last)) {
+  const live = store.scanAddresses(prefix, last);
+  const scan = removed ? merged(live, store.scanAddresses(prefix, last, 'deleted')) : live;
+  for await (const [key, read] of scan) {
     if (key === last) continue;
     const address = addressAt(key);
     const entry = matchesPattern(pattern, address) && isVisible(address) ? read() : undefined;
@@ -116,6 +134,46 @@ async function searchIndex(
     if (rows % YIELD_EVERY === 0) await nextTurn();
   }
   return { entries, next: undefined };
+}
+
+/**
+ * Merges two sorted scans. The live row of an address hides its row as a deleted one. The live scan
+ * begins first, so that an address that is deleted in between is not missed.
+ */
+async function* merged(live: Rows, deleted: Rows): Rows {
+  try {
+    let [a, b] = [(await live.next()).value, (await deleted.next()).value];
+    while (a || b) {
+      const row = !a || (b && b[0] < a[0]) ? b : a;
+      yield row;
+      if (a?.[0] === row[0]) a = (await live.next()).value;
+      if (b?.[0] === row[0]) b = (await deleted.next()).value;
+    }
+  } finally {
+    await Promise.all([live.return(undefined), deleted.return(undefined)]);
+  }
+}
+
+const keyOf = (at: string | undefined): string | undefined =>
+  at === undefined ? undefined : rowKeys.address(parseSeries(at));
+
+export function isInPage(
+  { pattern, isVisible, after, next }: PageRange,
+  address: Address,
+): boolean {
+  if (!matchesPattern(pattern, address) || isVisible?.(address) === false) return false;
+  const key = rowKeys.address(address);
+  return key > (keyOf(after) ?? '') && key <= (keyOf(next) ?? key);
+}
+
+/** Yields the last deletion of each address in a page that has one. @throws DISK_FAILED. */
+export async function* deletionsIn(store: Index, page: PageRange): AsyncGenerator<LatestEntry> {
+  const end = keyOf(page.next);
+  const rows = store.scanAddresses(prefixOf(page.pattern), keyOf(page.after), 'deleted');
+  for await (const [key, read] of rows) {
+    if (key > (end ?? key)) return;
+    if (isInPage(page, addressAt(key))) yield read();
+  }
 }
 
 /** The key prefix that all matches share. */

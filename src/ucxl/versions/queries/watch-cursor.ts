@@ -32,6 +32,12 @@ export interface PositionSource {
 export const MAX_POSITIONS = 7;
 export const MAX_CURSOR_LENGTH = 50 * MAX_POSITIONS;
 
+/**
+ * Takes the place of the incarnation in the second position, while a watch has skipped dropped
+ * versions and may not have reached their successors yet. Its offset is that of the first of them.
+ */
+export const HOLE = '00';
+
 const POSITION = /^([0-9a-f]{1,32})\.(\d{1,15})$/;
 
 /** Omits malformed positions, which a faulty peer can report, and those beyond the limit. */

@@ -8,6 +8,9 @@
  * every matching address. In both cases, and with a cursor from another host, the client may see
  * versions twice.
  *
+ * Dropped versions are skipped. The next event of their address has `lagged`, as do the events of a
+ * snapshot that replaces a resumption. The latest version of an address is never dropped.
+ *
  * A write that several hosts accepted has one event, with the exception in duplicates.ts. The last
  * event of an address is always either its latest write or a `conflict`. A `put` or `rm` outranks
  * every earlier event of its address, so a client that applies them in order never goes back.
@@ -19,12 +22,19 @@ import { BoundedQueue } from '../../../base/queue.ts';
 import type { Address } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import { matchesPattern } from '../../pattern.ts';
+import { covers, firstKept } from '../store/floor.ts';
 import type { Cursor } from '../store/incarnations.ts';
 import { readBatch, type VersionStore } from '../store/store.ts';
 import { areDuplicates, type Version } from '../store/version.ts';
 import { type SearchOptions, searchLatest } from './search.ts';
 import type { Value, ValueRef } from './values.ts';
-import { formatCursor, type PositionSource, type Positions, parseCursor } from './watch-cursor.ts';
+import {
+  formatCursor,
+  HOLE,
+  type PositionSource,
+  type Positions,
+  parseCursor,
+} from './watch-cursor.ts';
 
 /** The event for one new version. */
 export interface WatchedVersion extends Value {
@@ -71,6 +81,9 @@ export interface WatchDeps {
     | 'isFirstWithNumber'
     | 'scanAddresses'
     | 'version'
+    | 'hasFloors'
+    | 'floorOf'
+    | 'followsGap'
     | 'duplicates'
   >;
   /** Without it, a cursor is valid only on this host. */
@@ -104,6 +117,11 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   /** Newer positions, which hold once the client has reached the offset `end` of this feed. */
   #pending: Positions | undefined;
 
+  /** The first offset that was skipped, and the end of the feed when the last one was. */
+  #holes: { readonly first: number; readonly end: number } | undefined;
+  /** The addresses that the snapshot left to later events, which must have `lagged` instead. */
+  readonly #deferred = new Set<string>();
+
   /** @throws BAD_REQUEST. */
   constructor(deps: WatchDeps, pattern: Address, options: WatchOptions = {}) {
     const { store } = deps;
@@ -117,8 +135,12 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     this.#options = options;
     this.#initialCursor = formatCursor(positions);
     this.#next = offsets.length === 0 ? undefined : Math.min(...offsets);
-    this.#peers =
-      offsets.length === 0 ? [] : positions.filter((one) => store.offsetOf(one) === undefined);
+    const others = positions.filter((one) => store.offsetOf(one) === undefined);
+    this.#peers = offsets.length === 0 ? [] : others.filter(({ life }) => life !== HOLE);
+    const hole = others.find(({ life }) => life === HOLE);
+    // The offset is in the feed of the first position, and means nothing in another.
+    if (hole !== undefined && this.#next !== undefined)
+      this.#holes = { first: others[0] === hole ? hole.n : 0, end: store.end };
   }
 
   /** The cursor for resuming after everything delivered so far. */
@@ -176,9 +198,12 @@ export class Watch implements AsyncIterable<WatchedVersion> {
       };
       const page = await searchLatest(store, this.#pattern, nextTurn, options);
       const values = await this.#valuesOf(page.entries);
-      for (const [i, { id, at, seq, pin, open, by, request }] of page.entries.entries()) {
+      for (const [i, { id, at, seq, pin, open, by, request, isExpiry }] of page.entries.entries()) {
         // A version that arrived during the snapshot must not precede the events of its ancestors.
-        if (await store.duplicates.hasEventFrom(id, end)) continue;
+        if (await store.duplicates.hasEventFrom(id, end)) {
+          if (!isNew) this.#deferred.add(at);
+          continue;
+        }
         if (last !== undefined) yield last;
         // Repeat the client's own cursor, so that an interrupted snapshot starts over.
         last = {
@@ -188,6 +213,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
           kind: kindOf(pin, open > 1),
           ...(by && { by }),
           ...(request && { writeId: writeIdOf(at, request) }),
+          ...(isExpiry && { expired: true }),
           ...(!isNew && { lagged: true }),
           ...values[i],
           cursor: this.#initialCursor,
@@ -205,23 +231,39 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     for (let n = from; n < end && !signal.aborted;) {
       const { entries, next } = await readBatch(store, n, BATCH_SIZE, end);
       for (const [version, offset] of entries) {
-        this.#next = offset;
+        this.#skipTo(offset);
         yield* this.#emit(version, offset);
       }
+      this.#skipTo(next);
       n = next;
-      this.#next = next;
       await nextTurn();
     }
   }
 
+  /** Advances over dropped and corrupt versions. */
+  #skipTo(n: number): void {
+    const { hasFloors, end } = this.#deps.store;
+    const from = this.#next ?? n;
+    if (hasFloors && from < n) this.#holes = { first: this.#firstHole(from) ?? from, end };
+    this.#next = n;
+  }
+
+  /** The offset of the first skipped version whose successor may be at offset `n` or later. */
+  #firstHole(n: number): number | undefined {
+    return this.#holes !== undefined && n < this.#holes.end ? this.#holes.first : undefined;
+  }
+
   async *#emit(version: Version, n: number): AsyncGenerator<WatchedVersion, void, undefined> {
-    const { at, seq, pin, by, request } = version;
+    const { at, seq, pin, by, request, isExpiry } = version;
     const address = parseSeries(at);
     const isMatch =
       matchesPattern(this.#pattern, address) && this.#options.isVisible?.(address) !== false;
     const arrival = isMatch && (await this.#deps.store.duplicates.arrivalOf(version, n));
     if (isMatch && arrival !== 'redundant') {
       const kind = kindOf(pin, await this.#isConflict(version, n));
+      const isLagged =
+        this.#deferred.delete(at) ||
+        (await this.#deps.store.followsGap(version, n, this.#firstHole(n) ?? n));
       const [value] = await this.#valuesOf([version]);
       yield {
         address: at,
@@ -231,6 +273,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
         ...(by && { by }),
         ...(request && { writeId: writeIdOf(at, request) }),
         ...(arrival === 'reinstated' && { repeated: true }),
+        ...(isExpiry && { expired: true }),
+        ...(isLagged && { lagged: true }),
         ...value,
         cursor: this.#cursorAt(n + 1),
       };
@@ -247,6 +291,9 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     // The heads do not show a conflict that has been merged since, or the start of a losing branch.
     // Parents arrive before their children, so this also finds earlier arrivals with higher numbers.
     if (!(await store.isFirstWithNumber(version, n))) return true;
+    // The versions that an offline write competes with may have been dropped.
+    const floor = await store.floorOf(version.at);
+    if (version.seq < firstKept(floor) && !covers(floor, version)) return true;
     if (latest.open < 2) return false;
     for await (const head of store.heads(version.at))
       if (head.id === version.id || areDuplicates(head, version)) return true;
@@ -266,6 +313,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     // The event for `n` may not have been sent yet, so a heartbeat must not get its positions.
     if (holdsAt(this.#next)) this.#peers = peers;
     this.#pending = holdsAt(this.#next) ? undefined : pending;
-    return formatCursor([{ life: store.incarnation, n }, ...peers]);
+    const first = this.#firstHole(n);
+    const hole = first === undefined ? [] : [{ life: HOLE, n: first }];
+    return formatCursor([{ life: store.incarnation, n }, ...hole, ...peers]);
   }
 }

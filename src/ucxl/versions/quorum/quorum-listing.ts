@@ -12,13 +12,17 @@ import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { REJECTS_PEER_POSITIONS } from '../../../base/previous-release.ts';
 import { differingRanges } from '../../../base/reconciliation.ts';
 import { forEachConcurrently } from '../../../base/worker-pool.ts';
 import { currentOf } from '../../../roster/quorums.ts';
+import { parseSeries } from '../../parse.ts';
+import { deletionsIn, isInPage, type PageRange } from '../queries/search.ts';
 import type { Cursor } from '../store/incarnations.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import type { VersionAntiEntropy } from '../sync/anti-entropy.ts';
+import type { MemberRules } from '../sync/member-rules.ts';
 import type { SyncDeps } from '../sync/sync-client.ts';
 import {
   decodeFeedPage,
@@ -33,17 +37,26 @@ import type { CatchUp } from './catch-up.ts';
 import { PeerPositions } from './peer-positions.ts';
 import { hasAll } from './quorum-read.ts';
 import { QuorumWrite, type QuorumWriteDeps } from './quorum-write.ts';
+import { Unconfirmed } from './unconfirmed.ts';
 
 export interface QuorumListingDeps
   extends Omit<QuorumWriteDeps, 'direct'>,
     Pick<SyncDeps, 'direct' | 'log' | 'isEnabled' | 'syncPeers' | 'speed'> {
   readonly store: VersionStore;
+  readonly rules: Pick<MemberRules, 'lacking'>;
   readonly catchUp: Pick<CatchUp, 'quorum' | 'backfillFrom' | 'settle' | 'failWriteBack'>;
   readonly antiEntropy: Pick<VersionAntiEntropy, 'quotaErrorFor' | 'hasSkipped' | 'hasSynced'>;
 }
 
-/** Waits until a quorum has these latest versions. @throws the errors of `CatchUp.writeBack`. */
-export type WriteBack = (latest: readonly Pick<Version, 'at' | 'id'>[]) => Promise<void>;
+/**
+ * Waits until a quorum has the latest versions in a page, and the deletions that it leaves out.
+ * @param matches the versions that the search has read.
+ * @throws the errors of `CatchUp.writeBack`.
+ */
+export type WriteBack = (
+  matches: readonly Pick<Version, 'at' | 'id'>[],
+  page: PageRange,
+) => Promise<void>;
 
 const TIMEOUT_MS = LIMITS.directRequestMs;
 const WRITE_BACK_WORKERS = 16;
@@ -51,11 +64,13 @@ const WRITE_BACK_WORKERS = 16;
 export class QuorumListing {
   readonly positions: PeerPositions;
   readonly #deps: QuorumListingDeps;
+  readonly #unconfirmed: Unconfirmed;
   /** How far listings have read each peer's feed. Anti-entropy's cursor can be minutes behind. */
   readonly #cursors = new BoundedMap<PeerId, Cursor>(LIMITS.rosterMembers);
 
   constructor(deps: QuorumListingDeps) {
     this.#deps = deps;
+    this.#unconfirmed = new Unconfirmed(deps.store);
     this.positions = new PeerPositions({ ...deps, locate: (peer) => this.#locate(peer) });
   }
 
@@ -74,18 +89,35 @@ export class QuorumListing {
       const errors = direct.connected().map((peer) => antiEntropy.quotaErrorFor(peer));
       throw spaceErrors[0] ?? errors.find((error) => error !== undefined) ?? noQuorum();
     }
-    return async (latest) => {
-      await store.committed();
-      const unconfirmed = [...Map.groupBy(latest, ({ id }) => id.slice(0, 2))].filter(([range]) => {
+    const confirmRanges = (): void =>
+      this.#unconfirmed.confirmRanges((range) => {
         const own = store.digests.get(range)?.total;
         const holders = respondersWith(({ sums }) => sums.get(range)?.total === own);
-        return !new QuorumWrite(this.#deps, holders).isComplete;
+        return new QuorumWrite(this.#deps, holders).isComplete;
       });
-      const versions = unconfirmed.flatMap(([, inRange]) => inRange);
-      await forEachConcurrently(versions, WRITE_BACK_WORKERS, async ({ at }) => {
-        if (!(await catchUp.settle(at))) await catchUp.failWriteBack(at);
-      });
+    // The digests are most likely to match now, before more versions arrive.
+    confirmRanges();
+    return async (matches, page) => {
+      await store.committed();
+      confirmRanges();
+      await this.#writeBack(matches, page);
     };
+  }
+
+  async #writeBack(...[matches, page]: Parameters<WriteBack>): Promise<void> {
+    const { store, catchUp } = this.#deps;
+    const unconfirmed = this.#unconfirmed;
+    const due = new Set(matches.flatMap(({ at, id }) => (unconfirmed.mayLack(id) ? at : [])));
+    if (!unconfirmed.isComplete) {
+      for await (const { at, id } of deletionsIn(store, page))
+        if (unconfirmed.mayLack(id)) due.add(at);
+    }
+    for (const at of unconfirmed.tracked.keys()) if (isInPage(page, parseSeries(at))) due.add(at);
+    await forEachConcurrently([...due], WRITE_BACK_WORKERS, (at) =>
+      unconfirmed.confirm(at, async () => {
+        if (!(await catchUp.settle(at))) await catchUp.failWriteBack(at);
+      }),
+    );
   }
 
   /** @returns the peer's range digests, if all of its versions are now stored here. */
@@ -105,7 +137,8 @@ export class QuorumListing {
   }
 
   async #locate(peer: PeerId): Promise<Cursor | undefined> {
-    const { syncPeers, speed, antiEntropy } = this.#deps;
+    const { syncPeers, speed, antiEntropy, rules } = this.#deps;
+    if (REJECTS_PEER_POSITIONS && (await rules.lacking()).length > 0) return undefined;
     // Leave a long catch-up to anti-entropy, which would download the same versions.
     if (syncPeers().includes(peer) && !speed.isSlow(peer) && antiEntropy.hasSynced(peer))
       await this.#follow(peer, []);
@@ -123,6 +156,7 @@ export class QuorumListing {
     const { store, direct, catchUp, clock } = this.#deps;
     const endMs = clock.now() + TIMEOUT_MS;
     let cursor = await this.#cursorIn(peer);
+    let failed: string | undefined;
     while (clock.now() < endMs) {
       const request = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: store.hash };
       const body = encodeFeedRequest(request);
@@ -132,7 +166,12 @@ export class QuorumListing {
       const refusal =
         unknown.length > 0 && (await catchUp.backfillFrom(peer, unknown, endMs - clock.now()));
       if (refusal) spaceErrors.push(refusal);
-      if (!(await hasAll(store, unknown))) return false;
+      if (!(await hasAll(store, unknown))) {
+        // The peer may have deleted a dropped version since it listed it. It then lists another page.
+        if (refusal || failed === unknown.join()) return false;
+        failed = unknown.join();
+        continue;
+      }
       // A page is empty at the end of the feed, or if both hosts have the same versions.
       cursor = {
         life: page.life,

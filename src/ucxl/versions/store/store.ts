@@ -787,7 +787,8 @@ export class VersionStore {
    * key with a function that decodes its row on demand.
    * @param prefix a prefix of `rowKeys.address`.
    * @param from the key to start at.
-   * @param which until the store `isIndexed`, the live addresses can include deleted ones.
+   * @param which until the store `isIndexed`, the live addresses can include deleted ones. The
+   * deleted ones include those that were written again, with their last deletion.
    */
   async *scanAddresses(
     prefix: string,
@@ -797,9 +798,7 @@ export class VersionStore {
     const { kv } = this.#deps;
     const rangeOf = which === 'live' ? (key: string) => key : rowKeys.deleted;
     for await (const [stored, row] of kv.entries(rangeOf(prefix), rangeOf(from))) {
-      const key = `a${stored.slice(1)}`;
-      if (which === 'live' || (await kv.get(key)) === undefined)
-        yield [key, () => readLatestRow(row)];
+      yield [`a${stored.slice(1)}`, () => readLatestRow(row)];
     }
   }
 
