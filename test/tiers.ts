@@ -73,6 +73,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/faults-new-holders',
   'cluster/faults-same-holders',
   'cluster/faulty-member',
+  'cluster/fleet',
   'cluster/greedy-writer',
   'cluster/hardened',
   'cluster/health',

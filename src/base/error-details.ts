@@ -80,6 +80,7 @@ type OtherField =
   | 'culprits'
   | 'denied'
   | 'disputed'
+  | 'dropped'
   | 'endpoint'
   | 'epoch'
   | 'expiredAt'

@@ -3,6 +3,7 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
+import { parseDuration } from '../base/setting-values.ts';
 
 export const badArgument = (message: string, hint: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, { hint });
@@ -15,6 +16,16 @@ export function bytesOf(what: string, data: Uint8Array | ArrayBuffer | string): 
   throw badArgument(
     `the ${what} must be a string or a Uint8Array`,
     'check that it is defined, and serialize other values first',
+  );
+}
+
+/** Converts a duration, such as `10s` or a number of ms, to whole ms. */
+export function msOf(option: string, duration: number | string): number {
+  const ms = typeof duration === 'number' ? Math.ceil(duration) : parseDuration(duration);
+  if (ms !== undefined && ms >= 0) return ms;
+  throw badArgument(
+    `the option "${option}" must be a duration`,
+    "specify a number of ms, or a text such as '10s'",
   );
 }
 

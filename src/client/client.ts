@@ -8,7 +8,7 @@ import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { explicitConsistency } from '../base/previous-release.ts';
-import { bodyOf, bytesOf } from './arguments.ts';
+import { bodyOf, bytesOf, msOf } from './arguments.ts';
 import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
 import {
@@ -23,6 +23,7 @@ import { allKeys } from './key-pages.ts';
 import { decryptInput, encryptInput, keyPath, verifyInput } from './key-requests.ts';
 import { KEY_NAME_HEADER } from './key-selection.ts';
 import { followLeaders } from './leaders.ts';
+import { holdLock, type LockRequest } from './locks.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import { Records } from './records.ts';
 import { type QueryValues, queryText, readJson, requestLine } from './responses.ts';
@@ -34,7 +35,10 @@ import { Signatures } from './signatures.ts';
 import { EventStream } from './streams.ts';
 import type {
   CallOptions,
+  Change,
   ChannelEvent,
+  Compacted,
+  CompactOptions,
   Connector,
   ConnectorOptions,
   Content,
@@ -47,12 +51,17 @@ import type {
   Health,
   Key,
   Leader,
+  Listing,
   ListKeysOptions,
+  ListOptions,
+  Lock,
+  LockOptions,
   Metrics,
   NodeEvent,
   Published,
   Purged,
   PurgeOptions,
+  PutOptions,
   ReadOptions,
   Result,
   ResultOptions,
@@ -61,6 +70,7 @@ import type {
   Signature,
   SignOptions,
   SubscribeOptions,
+  UpdateOptions,
   UploadOptions,
   VerifyOptions,
   WatchEvent,
@@ -68,6 +78,7 @@ import type {
   WriteOptions,
   Written,
 } from './types.ts';
+import { update } from './update.ts';
 import type { WriteStore } from './write-store.ts';
 
 /** The parts that differ between Node and browsers. */
@@ -95,6 +106,7 @@ const MUTATION_TIMEOUT_MS = 60_000;
 const RETRIES = 3;
 const RECONNECT_MS = 30_000;
 const PROBE_MS = 1_000;
+const LOCK_TTL_MS = 10_000;
 
 /** Connects to daemons lazily, at the first call. */
 export class Client implements Connector {
@@ -247,9 +259,54 @@ export class Client implements Connector {
   async put(
     address: string,
     content: Uint8Array | string,
-    options: WriteOptions = {},
+    options: PutOptions = {},
   ): Promise<Written> {
     return this.#records.write('put', address, bodyOf('content', content), options);
+  }
+
+  update(address: string, change: Change, options: UpdateOptions = {}): Promise<Content> {
+    const { clock, random } = this.#platform;
+    const { timeoutMs } = this.#options;
+    return update(address, change, options, { records: this.#records, clock, random, timeoutMs });
+  }
+
+  list(prefix: string, options: ListOptions = {}): Promise<Listing> {
+    return this.#records.list(prefix, options);
+  }
+
+  async compact(given: string, { keep, ...options }: CompactOptions): Promise<Compacted> {
+    const address = await this.#records.targetOf(given, options);
+    return this.call('POST /v1/records/compact', { ...options, body: { address, keep } });
+  }
+
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    const { ttl = LOCK_TTL_MS, wait, signal, patienceMs } = options;
+    const { clock, random } = this.#platform;
+    const times = {
+      ttlMs: msOf('ttl', ttl),
+      waitMs: wait === undefined ? undefined : msOf('wait', wait),
+    };
+    const address = await this.#records.targetOf(name, { signal });
+    return holdLock(
+      { ...times, address, owner: random(16).toHex(), signal, patienceMs },
+      { send: (request) => this.#sendLockRequest(request), clock, closed: this.#closed.signal },
+    );
+  }
+
+  /** Bypasses the offline mode of the `hybrid` backend, which could outlast a lease. */
+  #sendLockRequest({ action, body, hostMs, signal }: LockRequest): Promise<unknown> {
+    return this.#dispatcher.run({
+      kind: 'read',
+      method: 'POST',
+      path: `/v1/locks/${action}`,
+      body: bytesOf('body', JSON.stringify(body)),
+      headers: () => JSON_TYPE,
+      signal,
+      timeoutMs: hostMs * Math.max(1, this.#dispatcher.ordered.length),
+      retryAttempts: 0,
+      isLong: action === 'acquire',
+      read: readJson,
+    });
   }
 
   upload(address: string, content: Blob, options: UploadOptions = {}): Promise<Written> {

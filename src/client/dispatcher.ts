@@ -21,6 +21,7 @@ import {
   isHostError,
   isLagging,
   isOutcomeUnknown,
+  isOutdated,
   isOverloaded,
   isUnavailable,
   lastResponse,
@@ -268,7 +269,8 @@ export class Dispatcher {
     const since = clock.now();
     const deadlines = this.#deadlinesOf(call);
     const updating = updateHosts?.();
-    if (updating) await this.#waitFor(updating, call);
+    // The update can wait for a hung host, and a lock would expire meanwhile.
+    if (updating && flow.lane !== 'lease') await this.#waitFor(updating, call);
     let error: BzzzError;
     const failures: BzzzError[] = [];
     const reported = (last: BzzzError): BzzzError => {
@@ -590,7 +592,7 @@ export class Dispatcher {
       const isSlowDial = isDialFailure(error) && clock.now() - since >= SLOW_DIAL_MS;
       if (isSlowDial && liveness.completedAt > since) error = slowDialError(host.name, error);
       // The host has refused only the second copy of the request.
-      if (isResent && call.kind !== 'read' && isHostError(error))
+      if (isResent && call.kind !== 'read' && (isHostError(error) || isOutdated(error)))
         error = error.withDetails({ sent: true });
       this.#errors[index] = error;
       const outcome = this.#outcomeOf(call, error);

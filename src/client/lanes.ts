@@ -7,7 +7,7 @@ import type { HostRequest } from './host.ts';
 import { type CallKind, isKeyOperation } from './retry-policy.ts';
 
 export type Lane =
-  'key' | 'write' | 'read' | 'consistent' | 'other' | 'upload' | 'download' | 'stream';
+  'key' | 'write' | 'read' | 'consistent' | 'other' | 'upload' | 'download' | 'stream' | 'lease';
 
 /**
  * The most calls in flight on one host, each of which needs a connection. Their sum is below the 256
@@ -22,10 +22,11 @@ export const LANE_LIMITS: Readonly<Record<Lane, number>> = {
   upload: 16,
   download: 16,
   stream: 64,
+  lease: 6,
 };
 
-/** The most calls of one lane, running or queued, on all hosts together. */
-export const MAX_CALLS = 32_768;
+/** The most calls of one lane, running or queued, on all hosts together. Each takes about 9 kB. */
+export const MAX_CALLS = 16_384;
 
 /** Larger content is replicated in blocks, with progress reports. */
 export const INLINE_BYTES = 32_768;
@@ -40,7 +41,9 @@ export interface LaneCall extends Pick<HostRequest, 'method' | 'path' | 'body'> 
 }
 
 export function laneOf({ kind, method, path, body, isStream }: LaneCall): Lane {
-  if (isStream) return 'stream';
+  // The wait for a lock is a long poll, and must not delay the renewal of another.
+  if (isStream || path === '/v1/locks/acquire') return 'stream';
+  if (path.startsWith('/v1/locks/')) return 'lease';
   if (path.startsWith('/v1/records/content?')) return 'download';
   if (kind === 'read') return /[?&]consistent=true/.test(path) ? 'consistent' : 'read';
   if (kind === 'write')

@@ -14,7 +14,7 @@ import { isOutage } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 import type { Lock } from './types.ts';
 
-interface LockOptions {
+interface HoldOptions {
   readonly address: string;
   /** A random string that no other caller uses. */
   readonly owner: string;
@@ -37,7 +37,7 @@ export type LockRequest = {
   | { readonly action: 'renew' | 'release'; readonly body: Owner & { token: number } }
 );
 
-type Owner = Pick<LockOptions, 'address' | 'owner'>;
+type Owner = Pick<HoldOptions, 'address' | 'owner'>;
 
 interface Grant {
   readonly token: number;
@@ -70,7 +70,7 @@ const retryMs = (failures: number): number => backoff(failures, 50, 1_000);
  * Waits for a lock, and renews it until it is released or lost.
  * @throws CONFLICT if another owner still holds it after `waitMs`; INTERRUPTED; a host's error.
  */
-export async function holdLock(options: LockOptions, deps: LockDeps): Promise<Lock> {
+export async function holdLock(options: HoldOptions, deps: LockDeps): Promise<Lock> {
   const { address, owner, ttlMs, signal, patienceMs = PATIENCE_MS } = options;
   const { send, clock, closed } = deps;
   const end = clock.now() + (options.waitMs ?? Number.POSITIVE_INFINITY);

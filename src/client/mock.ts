@@ -1,6 +1,6 @@
 /**
  * An in-memory daemon for tests, and for developing programs before a cluster exists. It stores
- * versioned content at `ucxl://` addresses, passes channel messages to its own subscribers, and
+ * versioned content at `ucxl://` addresses, grants locks, passes channel messages to its own subscribers, and
  * signs with throwaway keys.
  * @module
  */
@@ -17,13 +17,23 @@ import { LIMITS } from '../base/limits.ts';
 import { Listeners } from '../base/listeners.ts';
 import type { Clock } from '../base/ports.ts';
 import { BoundedQueue } from '../base/queue.ts';
+import { toAddress, toPattern } from '../ucxl/file-paths.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf, base32 } from './agents.ts';
 import { fromHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
+import { INLINE_BYTES } from './lanes.ts';
 import type { SeenVersion } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
-import type { Published, Purged, Result, Routes, Signature, VerifyOptions } from './types.ts';
+import type {
+  Compacted,
+  Published,
+  Purged,
+  Result,
+  Routes,
+  Signature,
+  VerifyOptions,
+} from './types.ts';
 
 /** A placeholder that looks like a peer id. */
 export const PEER = '12D3KooWMockMockMockMockMockMockMockMockMockMockMock';
@@ -44,8 +54,20 @@ interface Version extends SeenVersion {
   readonly bytes: Uint8Array;
   readonly request: string;
   readonly time: string;
+  readonly expired?: true;
+  /** Set while the address is a lock that is held. */
+  readonly lease?: Lease;
   isPurged?: true;
+  isDropped?: true;
 }
+
+interface Lease {
+  readonly owner: string;
+  readonly token: number;
+  readonly ttlMs: number;
+}
+
+type LockBody = Partial<Lease> & { readonly address: string; readonly waitMs?: number };
 
 type Generated = Awaited<ReturnType<typeof crypto.subtle.generateKey>>;
 type KeyPair = Extract<Generated, { readonly privateKey: unknown }>;
@@ -70,7 +92,22 @@ const notFound = (what: string): BzzzError =>
   });
 
 const canonicalOf = async (address: string): Promise<string | undefined> =>
-  canonicalAddress(usesSelf(address) ? expandSelf(await agentOf(PEER), address) : address);
+  canonicalAddress(
+    usesSelf(address) ? expandSelf(await agentOf(PEER), address) : toAddress(address),
+  );
+
+/** The field that a listing or an event has with `values=true`. */
+const inlineValue = ({ pin, bytes, isPurged }: Version, query: Query): { bytes?: string } =>
+  query.get('values') === 'true' && pin !== null && !isPurged && bytes.length <= INLINE_BYTES
+    ? { bytes: bytes.toHex() }
+    : {};
+
+function checkTtl(ttlMs: number | undefined): void {
+  if (ttlMs === undefined || (ttlMs >= 1_000 && ttlMs <= 30 * 86_400_000)) return;
+  throw new BzzzError('BAD_REQUEST', `invalid TTL: ${ttlMs} ms`, {
+    hint: 'specify a TTL from 1 second to 30 days',
+  });
+}
 
 export type Signed = Pick<Result, 'key' | 'keyId'> &
   Pick<Signature, 'signature' | 'suite' | 'publicKey' | 'hash' | 'path' | 'digest'>;
@@ -125,6 +162,8 @@ export class MockHost implements Host {
   readonly name = 'the mock daemon';
   readonly #clock: Clock;
   readonly #versions: Version[] = [];
+  /** How many versions each address keeps, if not all. */
+  readonly #keep = new Map<string, number>();
   readonly #loadKeys: () => Promise<KeyBackend>;
   #keys: Promise<KeyBackend> | undefined;
   readonly #startedAt: string;
@@ -165,7 +204,11 @@ export class MockHost implements Host {
     this.#watchers.emit();
   }
 
-  async #handle(route: string, query: Query, { body: sent, path }: HostRequest): Promise<unknown> {
+  async #handle(
+    route: string,
+    query: Query,
+    { body: sent, path, signal }: HostRequest,
+  ): Promise<unknown> {
     const body = sent && 'size' in sent ? new Uint8Array(await sent.arrayBuffer()) : sent;
     const address = query.get('address') ?? '';
     switch (route) {
@@ -200,22 +243,28 @@ export class MockHost implements Host {
         return this.#write(address, query, undefined);
       case 'POST /v1/records/purge':
         return this.#purge(JSON.parse(new TextDecoder().decode(body)));
+      case 'POST /v1/records/compact':
+        return this.#compact(JSON.parse(new TextDecoder().decode(body)));
+      case 'POST /v1/locks/acquire':
+      case 'POST /v1/locks/renew':
+      case 'POST /v1/locks/release':
+        return this.#lock(route, JSON.parse(new TextDecoder().decode(body)), signal);
       case 'GET /v1/records/get':
       case 'GET /v1/records/resolve': {
-        const { bytes, ...found } = await this.#find(address);
+        const { bytes, ...found } = await this.#find(/\/\*=(\w+)/.exec(address)?.[1] ?? address);
         return { ...found, ...(route.endsWith('get') ? { bytes: bytes.toHex() } : {}) };
       }
       case 'GET /v1/records/content':
         return (await this.#find(/\/\*=(\w+)/.exec(address)?.[1] ?? address)).bytes;
       case 'GET /v1/records/discover':
-        return this.#discover(address);
+        return this.#discover(toPattern(address), query);
       case 'POST /v1/channels/publish':
         return this.#publish(JSON.parse(new TextDecoder().decode(body)));
       default: {
         const result = (await this.#keyBackend()).handle?.(route, query, body);
         if (result !== undefined) return result;
         throw new BzzzError('NOT_SUPPORTED', `the mock backend does not support ${path}`, {
-          why: 'the mock backend supports only signing, versioned records, channels and, in Node.js, keys',
+          why: 'the mock backend supports only signing, versioned records, locks, channels and, in Node.js, keys',
           hint: 'use the real or hybrid backend',
         });
       }
@@ -279,9 +328,16 @@ export class MockHost implements Host {
     throw new BzzzError('BAD_REQUEST', 'the result is for a different message');
   }
 
-  async #write(given: string, query: Query, content: Uint8Array | undefined): Promise<Put> {
+  async #write(
+    given: string,
+    query: Query,
+    content: Uint8Array | undefined,
+    lease?: Lease,
+  ): Promise<Put> {
     const own = await agentOf(PEER);
-    const address = canonicalAddress(usesSelf(given) ? expandSelf(own, given) : given);
+    const address = await canonicalOf(given);
+    const ttlMs = lease?.ttlMs ?? (query.has('ttlMs') ? Number(query.get('ttlMs')) : undefined);
+    checkTtl(ttlMs);
     if (address === undefined || !CONCRETE.test(address) || address.length > LIMITS.addressBytes) {
       throw new BzzzError('INVALID_ADDRESS', `invalid address ${given}`);
     }
@@ -303,16 +359,22 @@ export class MockHost implements Host {
         details: { newest },
       });
     }
+    const keep = query.get('keep') ?? (ttlMs && 1);
+    if (before === undefined && keep) this.#setKeep(address, keep);
     const version =
       before ??
-      this.#add({
-        address,
-        version: newest + 1,
-        pin,
-        request,
-        kind: pin === null ? 'rm' : 'put',
-        bytes: content ?? new Uint8Array(),
-      });
+      this.#add(
+        {
+          address,
+          version: newest + 1,
+          pin,
+          request,
+          kind: pin === null ? 'rm' : 'put',
+          bytes: content ?? new Uint8Array(),
+          ...(lease && { lease }),
+        },
+        ttlMs,
+      );
     const document = {
       version: version.version,
       ack: (query.get('ack') ?? 'quorum') as Put['ack'],
@@ -344,10 +406,79 @@ export class MockHost implements Host {
     return { address, version, ...counts, kept, erased: [PEER], pending: [] };
   }
 
-  #add(version: Omit<Version, 'n' | 'time'>): Version {
+  #latest(address: string | undefined): Version | undefined {
+    return this.#versions.findLast((one) => one.address === address);
+  }
+
+  #setKeep(address: string, keep: number | string): void {
+    if (keep === 'all') this.#keep.delete(address);
+    else this.#keep.set(address, Number(keep));
+  }
+
+  /** Drops the versions that an address does not keep, and returns the number of the oldest other one. */
+  #drop(address: string): number {
+    const live = this.#versions.filter((one) => one.address === address && !one.isDropped);
+    for (const one of live.splice(0, live.length - (this.#keep.get(address) ?? live.length)))
+      one.isDropped = true;
+    return live[0]?.version ?? 1;
+  }
+
+  async #compact({
+    address: given,
+    keep,
+  }: Pick<Compacted, 'address' | 'keep'>): Promise<Compacted> {
+    const latest = this.#latest(await canonicalOf(given));
+    if (latest === undefined) throw notFound(given);
+    const { address, version } = latest;
+    this.#setKeep(address, keep);
+    return { address, version, keep, first: this.#drop(address) };
+  }
+
+  async #lock(route: string, body: LockBody, signal: AbortSignal): Promise<unknown> {
+    const { owner = '', token, ttlMs = 0, waitMs = 0 } = body;
+    const address = (await canonicalOf(body.address)) ?? body.address;
+    const since = this.#clock.now();
+    for (;;) {
+      const { version = 0, pin = null, lease: held } = this.#latest(address) ?? {};
+      const own = held?.owner === owner && held.token === (token ?? held.token) ? held : undefined;
+      const waitedMs = Math.floor(this.#clock.now() - since);
+      const write = (lease?: Lease) =>
+        this.#write(
+          address,
+          new URLSearchParams(`ifVersion=${version}`),
+          lease && new Uint8Array(),
+          lease,
+        ).catch((thrown: unknown) => {
+          if (toBzzzError(thrown).code !== 'CONFLICT') throw thrown;
+        });
+      if (route.endsWith('release')) {
+        if (!own || (await write())) return { address, released: own !== undefined };
+      } else if (own || (pin === null && token === undefined)) {
+        const lease = own ?? { owner, token: version + 1, ttlMs };
+        if (await write(lease))
+          return { address, token: lease.token, ttlMs: lease.ttlMs, waitedMs };
+      } else if (token !== undefined) throw new BzzzError('GONE', `the lock ${address} was lost`);
+      else if (held === undefined)
+        throw new BzzzError('BAD_REQUEST', `cannot lock ${address}: it holds an ordinary file`);
+      else if (waitedMs < waitMs) await this.#change(signal, waitMs - waitedMs);
+      else throw new BzzzError('CONFLICT', `the lock ${address} is held by another owner`);
+      signal.throwIfAborted();
+    }
+  }
+
+  #add(version: Omit<Version, 'n' | 'time'>, ttlMs?: number): Version {
     const time = new Date(this.#clock.wallMs()).toISOString();
     const added = { ...version, n: this.#versions.length + 1, time };
+    const { address } = added;
     this.#versions.push(added);
+    this.#drop(address);
+    if (ttlMs !== undefined) {
+      const deletion = { address, pin: null, kind: 'rm', bytes: new Uint8Array() } as const;
+      this.#clock.after(ttlMs, () => {
+        if (this.#latest(address) === added)
+          this.#add({ ...deletion, version: added.version + 1, request: '', expired: true });
+      });
+    }
     this.#watchers.emit();
     return added;
   }
@@ -355,7 +486,8 @@ export class MockHost implements Host {
   async #find(address: string) {
     const canonical = await canonicalOf(address);
     const found = this.#versions.findLast(
-      (one) => one.address === canonical || (one.pin === address && one.isPurged !== true),
+      (one) =>
+        one.address === canonical || (one.pin === address && !one.isPurged && !one.isDropped),
     );
     if (found === undefined) throw notFound(address);
     const { version, pin, bytes, time } = found;
@@ -376,12 +508,16 @@ export class MockHost implements Host {
     };
   }
 
-  #discover(pattern: string): Routes['GET /v1/records/discover']['result'] {
+  #discover(pattern: string, query: Query): Routes['GET /v1/records/discover']['result'] {
     const newest = new Map(this.#versions.map((version) => [version.address, version]));
     const found = [...newest.values()]
       .filter(({ address, pin }) => pin !== null && matchesPattern(pattern, address))
-      .map(({ address, version, pin, time }) => ({ address, version, pin, time, writer: PEER }));
-    return { found, partial: false, unasked: [], next: null };
+      .map((one) => {
+        const { address, version, pin, time } = one;
+        return { address, version, pin, time, writer: PEER, ...inlineValue(one, query) };
+      });
+    const cursor = `mock.${this.#versions.length}`;
+    return { found, cursor, partial: false, unasked: [], next: null };
   }
 
   #publish({ channel, message }: Routes['POST /v1/channels/publish']['body']): Published {
@@ -435,30 +571,36 @@ export class MockHost implements Host {
   #watch(query: Query, { headers, signal }: HostRequest): HostResponse {
     const after = headers?.['last-event-id'] ?? query.get('from') ?? undefined;
     const from = after === undefined ? this.#versions.length : Number(after.split('.')[1]);
-    return streamResponse(
-      200,
-      'text/event-stream',
-      this.#feed(query.get('address') ?? '', from, signal),
-    );
+    return streamResponse(200, 'text/event-stream', this.#feed(query, from, signal));
   }
 
-  async *#feed(pattern: string, from: number, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *#feed(query: Query, from: number, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const pattern = toPattern(query.get('address') ?? '');
+    const skipped = new Set<string>();
     let n = from;
     while (!signal.aborted) {
       yield utf8.encode(`id: mock.${n}\n: alive\n\n`);
       for (; n < this.#versions.length; n++) {
         const found = this.#versions[n];
         if (found === undefined || !matchesPattern(pattern, found.address)) continue;
-        const { address, version, pin, kind } = found;
-        const event = { address, version, pin, kind, cursor: `mock.${n + 1}` };
+        const { address, version, pin, kind, expired, isDropped } = found;
+        if (isDropped) {
+          skipped.add(address);
+          continue;
+        }
+        const event = {
+          ...{ address, version, pin, kind, expired, cursor: `mock.${n + 1}` },
+          ...inlineValue(found, query),
+          ...(skipped.delete(address) && { lagged: true }),
+        };
         yield utf8.encode(`id: mock.${n + 1}\nevent: ${kind}\ndata: ${JSON.stringify(event)}\n\n`);
       }
       await this.#change(signal);
     }
   }
 
-  /** Resolves at the next write, or when a heartbeat is due. */
-  async #change(signal: AbortSignal): Promise<void> {
+  /** Resolves at the next write, or after `ms`. */
+  async #change(signal: AbortSignal, ms = HEARTBEAT_MS): Promise<void> {
     await new Promise<void>((done) => {
       const end = (): void => {
         timer();
@@ -466,7 +608,7 @@ export class MockHost implements Host {
         signal.removeEventListener('abort', end);
         done();
       };
-      const timer = this.#clock.after(HEARTBEAT_MS, end);
+      const timer = this.#clock.after(ms, end);
       const unsubscribe = this.#watchers.add(end);
       signal.addEventListener('abort', end, { once: true });
       if (signal.aborted) end();

@@ -70,6 +70,21 @@ const STREAM = { signal, patienceMs };
 const READ = { ...CALL, consistent: FLAG, stale: FLAG };
 const ack = oneOf('local', 'one', 'quorum');
 const WRITE = { ...CALL, ack, ifVersion: integerFrom(0), request: ID };
+/** The method converts the text, and the daemon checks the range. */
+const DURATION: Rule = [
+  'a duration',
+  (value) => isText(value) || (Number.isFinite(value) && Number(value) >= 0),
+];
+const keep: Rule = [
+  'an integer of at least 1, or "all"',
+  (value) => value === 'all' || integerFrom(1)[1](value),
+];
+const RETENTION = { keep, ttl: DURATION };
+const POSITION: Rule = [
+  'a cursor or a listing',
+  (value) =>
+    isText(value) || (isPlain(value) && isText(value.cursor) && Array.isArray(value.files)),
+];
 const QUEUED_WRITE = { ...WRITE, optimistic: FLAG };
 const HASH_AND_PATH = { ...CALL, hash: oneOf('sha256', 'keccak256', 'none'), path: TEXT };
 const SOME_DATA: Rule = [
@@ -138,12 +153,19 @@ export const METHODS: {
   ],
   result: [[ADDRESS], { ...CALL, message: DATA }],
   get: [[ADDRESS], READ],
-  put: [[ADDRESS, ['content', BODY]], QUEUED_WRITE],
-  upload: [[ADDRESS, ['content', ['a Blob', isBlob]]], { ...WRITE, onProgress: CALLBACK }],
+  put: [[ADDRESS, ['content', BODY]], { ...QUEUED_WRITE, ...RETENTION }],
+  update: [[ADDRESS, ['change', CALLBACK]], { ...CALL, ...RETENTION }],
+  list: [[['prefix', TEXT]], { ...CALL, stale: FLAG }],
+  lock: [[['name', TEXT]], { ...STREAM, ttl: DURATION, wait: DURATION }],
+  compact: [[ADDRESS], { ...CALL, keep }],
+  upload: [
+    [ADDRESS, ['content', ['a Blob', isBlob]]],
+    { ...WRITE, ...RETENTION, onProgress: CALLBACK },
+  ],
   download: [[ADDRESS], READ],
   rm: [[ADDRESS], QUEUED_WRITE],
   purge: [[ADDRESS], { ...CALL, ack }],
-  watch: [[['pattern', TEXT]], { ...STREAM, after: TEXT }],
+  watch: [[['pattern', TEXT]], { ...STREAM, after: POSITION, values: FLAG }],
   events: [
     [],
     { ...STREAM, after: TEXT, follow: FLAG, kind: TEXT, session: TEXT, state: TEXT, role: TEXT },
@@ -228,6 +250,7 @@ function checkCall(method: keyof Connector, args: readonly unknown[]): void {
   if (args.slice(before.length + (rules ? 1 : 0)).some((extra) => extra !== undefined))
     throw refusal(method, 'too many arguments');
   if (method === 'call') checkRouteInput(String(args[0]), options);
+  if (method === 'compact') checkValue(method, 'the option "keep"', keep, Object(options).keep);
   const { stale, consistent } = Object(options);
   if (stale !== undefined && stale === consistent)
     throw refusal(method, 'the options "stale" and "consistent" contradict each other');

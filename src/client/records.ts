@@ -1,6 +1,6 @@
 /**
- * The client's `get`, `put`, `rm`, `purge` and `watch` for versioned records at `ucxl://` addresses. Reads
- * are consistent and writes need a quorum, unless the program asks for less. Even then, the client
+ * The client's `get`, `put`, `rm`, `purge`, `list` and `watch` for versioned records at `ucxl://`
+ * addresses or plain paths. Reads are consistent and writes need a quorum, unless the program asks for less. Even then, the client
  * rejects responses that are older than a version it has seen (monotonic reads). With the `hybrid`
  * backend it works offline: reads come from a cache, and writes wait in a durable queue, the *outbox*.
  *
@@ -18,9 +18,16 @@ import { asPermanent, explicitConsistency, rejectsReplaces } from '../base/previ
 import { PROGRESS_TYPE } from '../base/progress-lines.ts';
 import { QUEUED_BY_HEADER } from '../base/token-text.ts';
 import { requireExactAddress } from '../base/write-address.ts';
+import {
+  hasLiteralStar,
+  isPlainPath,
+  pathOfAddress,
+  toAddress,
+  toPattern,
+} from '../ucxl/file-paths.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf } from './agents.ts';
-import { badArgument } from './arguments.ts';
+import { badArgument, msOf } from './arguments.ts';
 import type { AnyHostPolicy, Call, Dispatcher, RunCall } from './dispatcher.ts';
 import { download } from './download.ts';
 import { fromHex } from './hex.ts';
@@ -40,8 +47,9 @@ import {
   readBytes,
   readJson,
 } from './responses.ts';
-import { isOutcomeUnknown } from './retry-policy.ts';
+import { asConflict, isOutcomeUnknown } from './retry-policy.ts';
 import {
+  absentVersion,
   goneVersion,
   type SeenVersion,
   SeenVersions,
@@ -53,14 +61,16 @@ import type {
   CallOptions,
   Content,
   Download,
+  Listing,
+  ListOptions,
   Purged,
   PurgeOptions,
+  PutOptions,
   ReadOptions,
   Routes,
   UploadOptions,
   WatchEvent,
   WatchOptions,
-  WriteOptions,
   Written,
 } from './types.ts';
 import type { WriteStore } from './write-store.ts';
@@ -88,6 +98,9 @@ export interface RecordsDeps {
 type Put = Routes['POST /v1/records/put']['result'];
 type Found = Routes['GET /v1/records/get']['result'];
 type Metadata = Omit<Download, 'size' | 'chunks'>;
+type Page = Routes['GET /v1/records/discover']['result'];
+/** A version in a listing or an event. `bytes` is its content in hex, if that is small. */
+type Entry = Omit<Metadata, 'stale'> & { readonly bytes?: string };
 type SomeVersion = Pick<Found, 'version' | 'pin'>;
 type WriteRequest = Pick<
   QueuedWrite,
@@ -158,7 +171,7 @@ export class Records {
 
   async get(given: string, options: ReadOptions): Promise<Content> {
     await this.outbox.load();
-    const address = await this.#expandSelf(given, options);
+    const address = await this.addressOf(given, options);
     const canonical = canonicalAddress(address);
     const queued = canonical === undefined ? undefined : this.outbox.pendingAt(canonical);
     const key = canonical ?? address;
@@ -196,9 +209,66 @@ export class Records {
     const { signal, timeoutMs: givenMs } = readOptions;
     const timeoutMs = givenMs ?? IDLE_MS;
     const options = { signal, timeoutMs, stale: wantsStale(readOptions) };
-    const found = await this.#resolve(await this.#expandSelf(given, options), options, true);
+    const found = await this.#resolve(await this.addressOf(given, options), options, true);
     const chunks = download(this.#deps, contentPath(found, options), timeoutMs, signal, !givenMs);
     return { ...metadataOf(found), size: found.size, chunks };
+  }
+
+  /** Converts a plain path, and expands `self`. */
+  async addressOf(given: string, options: CallOptions): Promise<string> {
+    return this.#expandSelf(toAddress(given), options);
+  }
+
+  /** Like {@link addressOf}. It validates the address, because a queued write reaches a daemon only later. */
+  async targetOf(given: string, options: CallOptions): Promise<string> {
+    requireExactAddress(toAddress(given));
+    return this.addressOf(given, options);
+  }
+
+  async list(prefix: string, options: ListOptions): Promise<Listing> {
+    const { signal, timeoutMs, stale = false } = options;
+    const pattern = await this.#expandSelf(patternOf(prefix), options);
+    const readPage = (after: string | undefined): Promise<Page> =>
+      this.#deps.run({
+        kind: 'read',
+        method: 'GET',
+        path: readPath('discover', pattern, stale, { values: true, after }),
+        signal,
+        timeoutMs: timeoutMs ?? this.#idleMs(timeoutMs) ?? this.#deps.timeoutMs,
+        isPatient: this.#isPatient(timeoutMs),
+        isLong: true,
+        read: async (response) => (await readJson(response)) as Page,
+      });
+    const files: Content[] = [];
+    const first = await readPage(undefined);
+    for (let page = first; ; page = await readPage(page.next)) {
+      for (const entry of page.found) {
+        this.#newest.note(entry.address, entry.version, entry.pin);
+        const file = await this.#valueOf(entry, { signal, timeoutMs, stale });
+        if (file !== undefined) files.push(file);
+      }
+      if (page.next === null) return { files, cursor: first.cursor ?? '0.0' };
+    }
+  }
+
+  /**
+   * Returns the content of a listed version. If that has been dropped or purged in the meantime, it
+   * returns the latest version, or undefined for a deleted file.
+   */
+  async #valueOf(entry: Entry, options: ReadOptions): Promise<Content | undefined> {
+    const { address, pin } = entry;
+    const found = { ...entry, stale: options.stale === true, queued: false };
+    if (entry.bytes !== undefined) return contentOf(found, fromHex(entry.bytes));
+    try {
+      if (pin !== null)
+        return contentOf(found, (await this.get(pinnedAddress(address, pin), options)).bytes);
+    } catch (thrown) {
+      if (!['GONE', 'NOT_FOUND'].includes(toBzzzError(thrown).code)) throw thrown;
+    }
+    return this.get(address, options).catch((thrown: unknown) => {
+      if (absentVersion(toBzzzError(thrown)) === undefined) throw thrown;
+      return undefined;
+    });
   }
 
   /** A `Blob` is never queued, because the outbox would have to copy it. */
@@ -206,12 +276,10 @@ export class Records {
     action: QueuedWrite['action'],
     given: string,
     content: Uint8Array | Blob,
-    options: WriteOptions & UploadOptions,
+    options: PutOptions & UploadOptions,
   ): Promise<Written> {
-    // Validate here, because a queued write reaches a daemon only later.
-    requireExactAddress(given);
     const { optimistic = false, ifVersion, ack, request = this.#deps.random(16).toHex() } = options;
-    const address = await this.#expandSelf(given, options);
+    const address = await this.targetOf(given, options);
     const write = {
       action,
       address,
@@ -222,8 +290,12 @@ export class Records {
     const isBlob = 'size' in content;
     if (optimistic && isBlob)
       throw badArgument('the option "optimistic" cannot queue a Blob', 'pass a Uint8Array');
+    // A late delivery would revive an expired value, or drop versions that the program has not seen.
+    const isUrgent = (options.ttl ?? options.keep) !== undefined;
+    if (optimistic && isUrgent)
+      throw badArgument('a write with "ttl" or "keep" cannot be queued', 'omit "optimistic"');
     // A condition that is checked only on delivery would let two programs take the same lock.
-    const mayQueue = optimistic || (this.#deps.isHybrid && ifVersion === undefined);
+    const mayQueue = optimistic || (this.#deps.isHybrid && ifVersion === undefined && !isUrgent);
     const queue =
       mayQueue && !isBlob
         ? (lookup?: CallOptions) => this.#queue(write, content, lookup)
@@ -238,16 +310,16 @@ export class Records {
     const call: Call<Written> = this.#writeCall(write, content, options);
     return this.#deps.run(call, fallback).catch((thrown: unknown) => {
       if (fallback && toBzzzError(thrown).code === 'NO_QUORUM') return fallback(options);
+      if (!(thrown instanceof BzzzError)) throw thrown;
       // Only a retry with the same key can tell the caller the outcome.
-      const isUnknown = thrown instanceof BzzzError && isOutcomeUnknown(thrown);
-      throw isUnknown ? thrown.withDetails({ request }) : thrown;
+      if (isOutcomeUnknown(thrown)) throw thrown.withDetails({ request });
+      throw options.request === undefined ? asConflict(thrown) : thrown;
     });
   }
 
   async purge(given: string, options: PurgeOptions): Promise<Purged> {
-    requireExactAddress(given);
     const { signal, ack = 'quorum', timeoutMs = this.#deps.timeoutMs + PURGE_WAIT_MS } = options;
-    const address = await this.#expandSelf(given, options);
+    const address = await this.targetOf(given, options);
     await this.outbox.load();
     // A queued write would store its content after the purge.
     if (!(await this.#waitForEarlierWrites(address, options))) throw stillQueued(address);
@@ -271,19 +343,22 @@ export class Records {
     }
   }
 
-  async *watch(given: string, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
+  async *watch(prefix: string, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
+    const given = patternOf(prefix);
     // If no daemon responds now, keep `self` in the pattern. The daemon that serves the watch
     // expands it.
     const pattern = await this.#expandSelf(given, options).catch(() => given);
     const { after, signal, patienceMs = this.#deps.reconnectMs } = options;
+    const start = typeof after === 'object' ? after : { cursor: after, files: undefined };
+    const { values = start.files !== undefined } = options;
     const ended = new AbortController();
     const abort = (): void => ended.abort();
     const stopListening = onAbort(abort, signal);
-    const path = `/v1/records/watch${queryText({ address: pattern })}`;
+    const path = `/v1/records/watch${queryText({ address: pattern, values: values || undefined })}`;
     const stream = new EventStream(
       {
         path,
-        after,
+        after: start.cursor,
         isPortable: true,
         isEndless: true,
         signal: ended.signal,
@@ -296,9 +371,10 @@ export class Records {
     const unsubscribe = this.#watchers.add((event) => {
       if (matchesPattern(pattern, event.address)) inbox.put(event);
     });
-    const feed = this.#feed(stream, inbox).then(
+    const seen = new VersionDeduplicator(start.files);
+    const feed = this.#feed(stream, inbox, seen, values && { signal: ended.signal }).then(
       () => inbox.end(),
-      (error: unknown) => inbox.end(error),
+      (error: unknown) => inbox.end(this.#deps.dispatcher.closed.aborted ? undefined : error),
     );
     try {
       yield* inbox;
@@ -311,15 +387,34 @@ export class Records {
     }
   }
 
-  async #feed(stream: EventStream, inbox: Inbox<WatchEvent>): Promise<void> {
-    const deduplicator = new VersionDeduplicator();
+  /** @param values the options for reading large values, if the program wants values. */
+  async #feed(
+    stream: EventStream,
+    inbox: Inbox<WatchEvent>,
+    seen: VersionDeduplicator,
+    values: CallOptions | false,
+  ): Promise<void> {
+    /** The addresses whose last event was left out, because its content no longer exists. */
+    const skipped = new Set<string>();
     for await (const { data } of stream.events()) {
-      const version = data as SeenVersion & { readonly cursor: string };
-      this.#newest.note(version.address, version.version, version.pin);
-      const event = deduplicator.accept(version);
-      if (event === undefined) continue;
+      const received = data as SeenVersion & Entry & { readonly cursor: string };
+      const { address, version, pin } = received;
+      this.#newest.note(address, version, pin);
+      const accepted = seen.accept(received);
+      if (accepted === undefined) continue;
       await inbox.ready();
-      inbox.put(event);
+      const { bytes: _, ...event } = { ...accepted, ...pathOf(address) };
+      const wantsValue = values && pin !== null;
+      const value = wantsValue
+        ? await this.#valueOf(received, { ...values, stale: false })
+        : undefined;
+      if (wantsValue && value?.pin !== pin) skipped.add(address);
+      else
+        inbox.put({
+          ...event,
+          ...(value && { value }),
+          ...(skipped.delete(address) && { lagged: true }),
+        });
     }
   }
 
@@ -457,7 +552,9 @@ export class Records {
     // it before writing.
     const seen = this.#newest.at(address) || undefined;
     const replaces = ifPin === undefined ? undefined : `${ifVersion}:${ifPin ?? ''}`;
-    const query: QueryValues = { address, request, ifVersion, replaces, seen, ack };
+    const { keep, ttl } = options;
+    const ttlMs = ttl === undefined ? undefined : msOf('ttl', ttl);
+    const query: QueryValues = { address, request, ifVersion, replaces, seen, ack, keep, ttlMs };
     const writer = writerOf(address);
     const isPut = action === 'put';
     return {
@@ -661,12 +758,16 @@ export class Records {
 const wantsStale = ({ stale, consistent }: ReadOptions): boolean | undefined =>
   stale ?? (consistent === undefined ? undefined : !consistent);
 
-const readPath = (route: string, address: string, stale: boolean | undefined): string => {
+function readPath(
+  route: string,
+  address: string,
+  stale: boolean | undefined,
+  query: QueryValues = {},
+): string {
   const path = `/v1/records/${route}`;
-  return (
-    path + queryText({ address, ...explicitConsistency(`GET ${path}`, { address }, {}, !stale) })
-  );
-};
+  const consistency = explicitConsistency(`GET ${path}`, { address }, {}, !stale);
+  return path + queryText({ address, ...consistency, ...query });
+}
 
 const contentPath = (
   { pin, address }: Pick<Found, 'pin' | 'address'>,
@@ -687,8 +788,23 @@ function requireNoConflict(address: string, found: Omit<Found, 'bytes'>): void {
 const conflictWarning = (address: string, conflicts: number): string =>
   `${address} has ${conflicts + 1} conflicting versions`;
 
+/** @throws BAD_REQUEST for a pattern such as `*.md`, which would match nothing. */
+function patternOf(prefix: string): string {
+  if (!isPlainPath(prefix) || !hasLiteralStar(prefix)) return toPattern(prefix);
+  throw badArgument(
+    `invalid pattern ${prefix}`,
+    'use "*" only as a whole name, as in jobs/*/result',
+  );
+}
+
+function pathOf(address: string): { readonly path?: string } {
+  const path = pathOfAddress(address);
+  return path === undefined ? {} : { path };
+}
+
 const metadataOf = ({ address, version, pin, by, stale, conflicts }: Metadata): Metadata => ({
   address,
+  ...pathOf(address),
   version,
   pin,
   ...(by && { by }),
@@ -696,7 +812,7 @@ const metadataOf = ({ address, version, pin, by, stale, conflicts }: Metadata): 
   ...(conflicts && { conflicts, warnings: [conflictWarning(address, conflicts)] }),
 });
 
-const contentOf = (found: Omit<Content, 'bytes' | 'text'>, bytes: Uint8Array): Content => ({
+export const contentOf = (found: Omit<Content, 'bytes' | 'text'>, bytes: Uint8Array): Content => ({
   ...metadataOf(found),
   queued: found.queued,
   bytes,

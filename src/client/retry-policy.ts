@@ -103,6 +103,13 @@ const INDEFINITE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 export const isOutcomeUnknown = ({ code, details }: BzzzError): boolean =>
   typeof details.sent === 'boolean' ? details.sent : INDEFINITE.has(code);
 
+/**
+ * Whether a conditional write lost to a version that was dropped since. The cluster cannot tell whether
+ * that version came from an earlier attempt of the same write.
+ */
+export const isOutdated = ({ code, details }: BzzzError): boolean =>
+  code === 'GONE' && details.dropped === true && details.newest !== undefined;
+
 /** Refusals that hold for every attempt of a write, because they concern its input or its address. */
 const CONCLUSIVE: readonly ErrorCode[] = ['CONFLICT', 'GONE', 'BAD_REQUEST', 'INVALID_ADDRESS'];
 
@@ -112,10 +119,21 @@ const CONCLUSIVE: readonly ErrorCode[] = ['CONFLICT', 'GONE', 'BAD_REQUEST', 'IN
  */
 export function chooseWriteError(last: BzzzError, attempts: readonly BzzzError[]): BzzzError {
   const { code, details } = last;
+  if (isOutdated(last) && attempts.some(isOutcomeUnknown)) return last.withDetails({ sent: true });
   const isStored = code === 'TOO_LARGE' && details.version !== undefined;
   if (code === 'INTERRUPTED' || CONCLUSIVE.includes(code) || isStored || isOutcomeUnknown(last))
     return last;
   return attempts.findLast(isOutcomeUnknown) ?? last;
+}
+
+/** Converts the error of a write whose idempotency key had no unknown outcome in an earlier call. */
+export function asConflict(error: BzzzError): BzzzError {
+  if (!isOutdated(error) || isOutcomeUnknown(error)) return error;
+  const { newest } = error.details;
+  return new BzzzError('CONFLICT', `the file has changed, and its latest version is ${newest}`, {
+    hint: 'read it again, and repeat the write with that version',
+    details: { newest },
+  });
 }
 
 /** Whether too few hosts were connected to start a session, and no operator is deciding on a change. */

@@ -7,6 +7,7 @@ import { BoundedMap } from '../base/bounded-map.ts';
 import type { BzzzError } from '../base/errors.ts';
 import { canonicalAddress } from './addresses.ts';
 import type { Base } from './outbox-policy.ts';
+import type { Content } from './types.ts';
 
 const MAX_ADDRESSES = 10_000;
 const MAX_VERSIONS = 65_536;
@@ -18,6 +19,7 @@ export interface SeenVersion {
   readonly kind: 'put' | 'rm' | 'conflict';
   readonly writeId?: string;
   readonly repeated?: true;
+  readonly lagged?: true;
 }
 
 /** The highest version that this program has seen at each address. */
@@ -52,14 +54,31 @@ export class VersionDeduplicator {
   /** By address, a number for which two hosts reported different versions as the latest. */
   readonly #disputed = new BoundedMap<string, number>(MAX_ADDRESSES);
 
+  /** The versions of a listing, until their address has an event. The other maps could not hold all. */
+  readonly #listed: Map<string, SeenVersion>;
+
+  /** @param listed the versions that the program already has. */
+  constructor(listed: readonly Pick<Content, 'address' | 'version' | 'pin'>[] = []) {
+    this.#listed = new Map(
+      listed.map(({ address, version, pin }) => [
+        address,
+        { address, version: version ?? 0, pin, kind: 'put' },
+      ]),
+    );
+  }
+
   /**
    * Returns the event to deliver, if any. A second version with the newest number is a conflict,
    * even if its host does not have the first yet. That host's own `conflict` is delivered too,
    * because a read before it may have returned the loser.
    */
-  accept<Event extends SeenVersion>(event: Event): Event | undefined {
-    const { address, version, kind } = event;
-    const isTie = version === this.#newest.get(address);
+  accept<Event extends SeenVersion>(received: Event): Event | undefined {
+    const { address, version, kind } = received;
+    const listed = this.#listed.get(address);
+    if (listed && this.#listed.delete(address)) this.isNew(listed);
+    const newest = this.#newest.get(address);
+    const event = withLag(received, newest);
+    const isTie = version === newest;
     const isNew = this.isNew(event);
     if (kind === 'conflict')
       return isNew || (isTie && this.#disputed.get(address) === version) ? event : undefined;
@@ -91,6 +110,24 @@ export class VersionDeduplicator {
   }
 }
 
+/** A host can only suspect that versions were skipped. A client that has seen an earlier one knows. */
+function withLag<Event extends SeenVersion>(event: Event, newest: number | undefined): Event {
+  const { lagged, ...rest } = event;
+  const isLagged = newest === undefined ? lagged && event.version > 1 : event.version > newest + 1;
+  return (isLagged ? { ...rest, lagged: true } : rest) as Event;
+}
+
 /** Returns the version in a GONE error, or null for any other error or if there is none. */
 export const goneVersion = ({ code, details }: BzzzError): number | null =>
   code === 'GONE' && typeof details.version === 'number' ? details.version : null;
+
+/**
+ * Returns the version that a write must replace if a read's error says that the file does not exist: 0,
+ * or that of its deletion. Missing content causes the same error codes.
+ */
+export function absentVersion(error: BzzzError): number | undefined {
+  const { code, details } = error;
+  if (details.lost === true || 'time' in details) return undefined;
+  if (code === 'NOT_FOUND') return details.version === undefined ? 0 : undefined;
+  return goneVersion(error) ?? undefined;
+}

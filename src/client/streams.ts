@@ -68,6 +68,8 @@ export class EventStream {
   readonly #clock: Clock;
   /** The last event id from each host. */
   readonly #ids = new Map<string, string>();
+  /** The last event id from any host. */
+  #lastId: string | undefined;
   /** False until the first connection, which starts at `after`. */
   #hasConnected = false;
 
@@ -117,13 +119,13 @@ export class EventStream {
       if (id === current.id || this.#ids.has(id)) continue;
       // If the host does not respond now, its stream will start at the time of the failover.
       void this.#dispatcher
-        .runOn(index, this.#call())
+        .runOn(index, this.#call(true))
         .then((opened) => this.#read(opened, true).next())
         .catch(() => undefined);
     }
   }
 
-  #call(): Call<Opened> {
+  #call(isFromNow = false): Call<Opened> {
     const { after, isPortable, path, signal } = this.#options;
     return {
       kind: 'read',
@@ -134,8 +136,9 @@ export class EventStream {
       isStream: true,
       signal,
       headers: (host) => {
-        const id =
-          this.#ids.get(host.id) ?? (isPortable || !this.#hasConnected ? after : undefined);
+        // `after` may mean "start with the current state", which would omit the deletions since.
+        const portable = isPortable && !isFromNow ? (this.#lastId ?? after) : undefined;
+        const id = this.#ids.get(host.id) ?? portable ?? (this.#hasConnected ? undefined : after);
         return id === undefined ? {} : { 'last-event-id': id };
       },
       read: async (response, host, close) => {
@@ -170,6 +173,7 @@ export class EventStream {
         if (parser.id !== undefined) {
           this.#ids.set(host.id, parser.id);
           if (positionOnly) return;
+          this.#lastId = parser.id;
         }
       }
     } catch (thrown) {

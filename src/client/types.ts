@@ -164,7 +164,41 @@ export interface WriteOptions extends CallOptions {
   readonly request?: string;
 }
 
-export interface UploadOptions extends Omit<WriteOptions, 'optimistic'> {
+/** A number of ms, or a text such as `10s` or `1h30m`. */
+export type Duration = number | string;
+
+/** A write with one of these options is never queued. */
+export interface PutOptions extends WriteOptions {
+  /**
+   * How many versions the address keeps. Later writes inherit it. Lowering it at an address that has
+   * a history needs the permission `operate`.
+   */
+  readonly keep?: number | 'all' | undefined;
+  /**
+   * Delete the value after this time, from 1 second to 30 days, unless it is written again. Such a
+   * value keeps no history.
+   */
+  readonly ttl?: Duration | undefined;
+}
+
+/** Returns the new content of a file. `current` is undefined if the file does not exist. */
+export type Change = (
+  current: Content | undefined,
+) => Uint8Array | string | Promise<Uint8Array | string>;
+
+export interface UpdateOptions extends CallOptions, Pick<PutOptions, 'keep' | 'ttl'> {
+  /** How long to keep retrying, in ms. @default 60,000 */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface CompactOptions extends CallOptions {
+  /** How many versions the address keeps from now on. */
+  readonly keep: number | 'all';
+}
+
+export type Compacted = Routes['POST /v1/records/compact']['result'];
+
+export interface UploadOptions extends Omit<PutOptions, 'optimistic'> {
   /** How long to wait without progress, in ms. @default 30,000 */
   readonly timeoutMs?: number | undefined;
   /** Browsers report only the phase `replicating`. A retry starts again from 0. */
@@ -193,6 +227,8 @@ export type Written =
 
 export interface Content {
   readonly address: string;
+  /** The plain path, if the address has one. */
+  readonly path?: string;
   /** Null for a value that is queued in the outbox, and for unversioned records. */
   readonly version: number | null;
   readonly pin: string | null;
@@ -211,9 +247,16 @@ export interface Content {
   readonly text: () => string;
 }
 
-export interface WatchOptions {
-  /** Resume after the event with this cursor. @default only new events */
-  readonly after?: string | undefined;
+/** `timeoutMs` applies to each page. */
+export type ListOptions = Omit<ReadOptions, 'consistent'>;
+
+/** Pass a listing to `watch` as `after`, to get every later change. */
+export interface Listing {
+  readonly files: readonly Content[];
+  readonly cursor: string;
+}
+
+export interface SubscribeOptions {
   readonly signal?: AbortSignal | undefined;
   /**
    * How long to keep reconnecting while no daemon responds, in ms. @default 30,000, or unlimited
@@ -222,11 +265,20 @@ export interface WatchOptions {
   readonly patienceMs?: number | undefined;
 }
 
+export interface WatchOptions extends SubscribeOptions {
+  /** Resume after the event with this cursor, or after this listing. @default only new events */
+  readonly after?: string | Listing | undefined;
+  /** Give each event its `value`. @default true after a listing */
+  readonly values?: boolean | undefined;
+}
+
 export type WatchEvent =
   /** A new version. `conflict` means that it is concurrent with another version. */
   | {
       readonly kind: 'put' | 'rm' | 'conflict';
       readonly address: string;
+      /** The plain path, if the address has one. */
+      readonly path?: string;
       readonly version: number;
       readonly pin: string | null;
       /** The user who wrote the version. */
@@ -235,6 +287,12 @@ export type WatchEvent =
       readonly writeId?: string;
       /** The write had an earlier event, and has now displaced another as the latest version. */
       readonly repeated?: true;
+      /** The version's content, with the option `values`. A deletion has none. */
+      readonly value?: Content;
+      /** The deletion ended a TTL. */
+      readonly expired?: true;
+      /** Earlier versions of this address may have had no event, because they were dropped or missed. */
+      readonly lagged?: true;
       readonly cursor: string;
     }
   /** This program has queued a write. A version event follows when a daemon accepts it. */
@@ -247,6 +305,17 @@ export type WatchEvent =
       readonly error: BzzzError;
     };
 
+export interface LockOptions extends SubscribeOptions {
+  /** How long the lock outlives a dead owner, from 1 second to 30 days. @default 10s */
+  readonly ttl?: Duration | undefined;
+  /** How long to wait for another owner. With 0, the call tries once. @default unlimited */
+  readonly wait?: Duration | undefined;
+  /** Ends the wait with INTERRUPTED. It has no effect once the lock is held. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long the wait continues while the cluster is unavailable, in ms. @default 30,000 */
+  readonly patienceMs?: number | undefined;
+}
+
 /** A lock that renews itself. `await using` releases it at the end of the scope. */
 export interface Lock extends AsyncDisposable {
   /** The fencing token. Every later owner gets a higher one. */
@@ -257,7 +326,9 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<void>;
 }
 
-export interface EventOptions extends WatchOptions {
+export interface EventOptions extends SubscribeOptions {
+  /** Resume after the event with this ID. @default only new events */
+  readonly after?: string | undefined;
   /** @default true */
   readonly follow?: boolean;
   readonly kind?: string;
@@ -279,7 +350,6 @@ export interface NodeEvent {
 
 export type Purged = Routes['POST /v1/records/purge']['result'];
 export type Published = Routes['POST /v1/channels/publish']['result'];
-export type SubscribeOptions = Omit<WatchOptions, 'after'>;
 
 export type Health = Routes['GET /v1/health']['result'][number];
 export type Metrics = Routes['GET /v1/metrics']['result'][number];
@@ -291,6 +361,7 @@ export type RouteInput<R extends keyof Routes> = CallOptions & {
   readonly [K in Exclude<keyof Routes[R], 'result' | 'query'>]: Routes[R][K];
 } & (Routes[R] extends { query: infer Q } ? { readonly query?: Loose<Q> } : unknown);
 
+/** Every method that takes the address of a file also takes a plain path, such as `jobs/42`. */
 export interface Connector {
   /**
    * Creates a key with the defaults of `bzzz key create`, or returns the key of an earlier call with
@@ -343,7 +414,7 @@ export interface Connector {
   /**
    * Yields the current leader, and then the leaders of later terms. It polls once a second, so it
    * can skip a shorter term, and it yields nothing while there is no leader. It continues if a host
-   * fails. It is not a lock: use `bzzz leader run` for a program that must run on only one host.
+   * fails. It is not a lock: use `lock` for work that only one program may do.
    */
   leaders(options?: SubscribeOptions): AsyncGenerator<Leader, void, undefined>;
   /**
@@ -367,7 +438,30 @@ export interface Connector {
    */
   get(address: string, options?: ReadOptions): Promise<Content>;
   /** Writes a new version. A result with `queued: true` is only in the outbox. */
-  put(address: string, content: Uint8Array | string, options?: WriteOptions): Promise<Written>;
+  put(address: string, content: Uint8Array | string, options?: PutOptions): Promise<Written>;
+  /**
+   * Changes a file atomically, with compare-and-swap, and returns the content that it wrote. If
+   * another write comes first, it calls `change` again, so that function must have no side effects.
+   * It retries through failovers, and applies the change at most once. An error of `change` ends it.
+   * @throws an error with `details.request` if the outcome is unknown. After others, nothing changed.
+   */
+  update(address: string, change: Change, options?: UpdateOptions): Promise<Content>;
+  /**
+   * Reads the file at a path and all files below it, or the files that match a `ucxl://` pattern,
+   * into memory. Each value is as consistent as with `get`, but the listing is not a snapshot.
+   */
+  list(prefix: string, options?: ListOptions): Promise<Listing>;
+  /**
+   * Waits for the lock at a path, and renews it until it is released. Meanwhile it keeps a Node.js
+   * process alive. It is not reentrant.
+   * @throws CONFLICT if another owner still holds it after `wait`.
+   */
+  lock(name: string, options?: LockOptions): Promise<Lock>;
+  /**
+   * Drops all but the latest versions of one file on every host, now and after later writes. This
+   * cannot be undone, and needs the permission `operate`.
+   */
+  compact(address: string, options: CompactOptions): Promise<Compacted>;
   /** Streams content of up to 1 GiB, such as a file from `fs.openAsBlob`. It is never queued. */
   upload(address: string, content: Blob, options?: UploadOptions): Promise<Written>;
   /**
@@ -384,8 +478,8 @@ export interface Connector {
    */
   purge(address: string, options?: PurgeOptions): Promise<Purged>;
   /**
-   * Streams the new versions of all addresses that match a pattern. `after: '0.0'` starts with the
-   * latest version of each address. After a `conflict`, read the address to get its latest version.
+   * Streams the new versions of the files that `list` would match. `after: '0.0'` starts with the
+   * latest version of each file. After a `conflict`, read the address to get its latest version.
    */
   watch(pattern: string, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
   /** Streams a daemon's events, with the filters of `bzzz events`. */

@@ -178,6 +178,23 @@ export class PageConnector implements Connector {
     return this.#ask('put', address, content, options);
   }
 
+  /** Functions and signals cannot cross into the page. */
+  update(): never {
+    throw new Error('call update inside the page');
+  }
+
+  lock(): never {
+    throw new Error('call lock inside the page');
+  }
+
+  list(): never {
+    throw new Error('call list inside the page');
+  }
+
+  compact(...args: Parameters<Connector['compact']>): ReturnType<Connector['compact']> {
+    return this.#ask('compact', ...args);
+  }
+
   async upload(address: string, content: Blob): Promise<Written> {
     const bytes = new Uint8Array(await content.arrayBuffer());
     const blob = await this.#inPage.evaluateHandle((_, part) => new Blob([part]), bytes);

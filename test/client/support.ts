@@ -49,8 +49,12 @@ export class TestHost implements Host {
     }
     const error = this.injectError(request);
     if (error !== undefined) return responseOf(error);
-    this.running++;
-    const response = await this.#daemon.send(request).finally(() => this.running--);
+    // A long poll ends only if the clock advances.
+    const weight = request.path === '/v1/locks/acquire' ? 0 : 1;
+    this.running += weight;
+    const response = await this.#daemon.send(request).finally(() => {
+      this.running -= weight;
+    });
     if (this.mode === 'lossy') throw this.#lost(true);
     return { ...response, chunks: this.#parts(response) };
   }

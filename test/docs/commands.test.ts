@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ROUTES } from '../../src/api/routes.ts';
+import { DECLARED } from '../../src/client/routes/declared.ts';
 import { blocksOf, pages, readPage, steps, typedOf } from '../support/pages.ts';
 import { isBare, MISSING_ARGUMENT, usageError } from '../support/usage-error.ts';
 import { commandsIn, innermost, variantsOf, wordsOf } from './shell.ts';
@@ -150,7 +150,8 @@ async function problemOf({ command, inline }: Found): Promise<string | undefined
       const path = args
         .map((arg) => /^(?:https?:\/\/[\w.:]+|\$BZZZ_API_URL)(\/[^?]*)/.exec(arg)?.[1])
         .find(Boolean);
-      const paths = [...ROUTES.map((route) => route.path), '/openapi.json', '/metrics', '/readyz'];
+      const declared = Object.keys(DECLARED).map((route) => route.split(' ')[1]);
+      const paths = [...declared, '/openapi.json', '/metrics', '/readyz'];
       return path !== undefined && paths.includes(path) ? undefined : `no route ${path}`;
     }
     case 'systemctl': {

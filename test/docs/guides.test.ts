@@ -1,4 +1,5 @@
 /** Checks the promises of the README and SECURITY.md against the guides and their tests. */
+import { globSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { setupGuide } from '../support/guide-procedures.ts';
 import { guide, promptedLines, readPage } from '../support/pages.ts';
@@ -32,4 +33,10 @@ it('the example and its guide pin the versions that the tests use', () => {
   };
   expect(tested).toMatchObject(manifestOf('examples/wallet').dependencies);
   expect(guide('app:install')).toContain(`viem@${tested.viem})`);
+});
+
+it('the fleet example has at most 120 lines', () => {
+  const files = globSync('examples/fleet/*.{mjs,py}', { cwd: `${import.meta.dirname}/../..` });
+  expect(files).toHaveLength(4);
+  expect(files.map(readPage).join('').match(/\n/g)?.length).toBeLessThanOrEqual(120);
 });
