@@ -60,7 +60,9 @@ export function otherCopies(deps: CopiesDeps): OtherCopies {
     },
     async sweep(contents) {
       await deps.clearCaches();
-      const pins = contents.map(({ pin }) => pin);
+      const isAll = contents === 'all';
+      const pins = isAll ? [] : contents.map(({ pin }) => pin);
+      if (isAll) await store.sweep(TABLES.versions, contentKey(''));
       const rows = [
         (pin: string) => prefixOf(TABLES.versions) + contentKey(pin),
         (pin: string) => `${prefixOf(TABLES.journal)}${namespace}/${pin}`,
@@ -71,7 +73,7 @@ export function otherCopies(deps: CopiesDeps): OtherCopies {
       await store.sweep(TABLES.versions, BALLOT_PREFIX);
       await store.sweep(TABLES.links);
       // The blocks may have been deleted long ago, so their keys are not known.
-      if (contents.some(({ isLarge }) => isLarge)) await store.sweep(TABLES.blocks);
+      if (isAll || contents.some(({ isLarge }) => isLarge)) await store.sweep(TABLES.blocks);
     },
   };
 }

@@ -190,7 +190,7 @@ export function createVersions(deps: VersionNetworkDeps) {
       await deps.copies.sweep(contents);
     },
   };
-  const eraser = new Eraser({ ...storage, clock, log, copies });
+  const eraser = new Eraser({ ...storage, clock, log, copies, flush: () => compactor.flush() });
   const uploads = new Uploads({
     ...storage,
     clock,

@@ -334,3 +334,15 @@ it('keeps the purge in new snapshots, and applies it to a host restored from an 
   expect(await onDisk(b, secrets)).toBe(0);
   for (const address of addresses) await expect(read(c, address)).rejects.toMatchObject(PURGED);
 });
+
+it('erases the content of versions that were dropped before the purge', async () => {
+  const secrets = [100, 100, 50_000, 100].map((size) => randomBytes(size));
+  for (const bytes of secrets) await put(a, 'rotated', bytes);
+  await synced();
+  await a.node.records.versions.compact(parseConcrete(at('rotated')), 1, { mayDrop: true });
+  const { store } = a.node.records.files;
+  await vi.waitUntil(async () => (await store.history(at('rotated'))).versions === 1, WAIT);
+  expect(await onDisk(a, secrets)).toBe(4);
+  await purge(b, 'rotated');
+  for (const host of running) expect(await onDisk(host, secrets)).toBe(0);
+});

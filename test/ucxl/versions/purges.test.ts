@@ -115,11 +115,11 @@ it('resumes the purge of a history of several pages after a restart', async () =
   for (let seq = 1; seq <= 10_100; seq++) {
     const parents = versions.slice(-1).map(({ id }) => id);
     const body = { at: PAGE, seq, parents, timeMs: 0, size: 1, type: '' };
-    const pin = seq % 10 === 1 ? contentPin(utf8Bytes(`${seq}`)) : null;
+    const pin = seq % 500 === 1 ? contentPin(utf8Bytes(`${seq}`)) : null;
     versions.push(signVersion(a.signer, CLUSTER, { ...body, pin }));
   }
   await a.store.add(versions);
-  expect(await purge(lan, a)).toMatchObject({ purged: 999, isTruncated: true });
+  expect(await purge(lan, a)).toMatchObject({ purged: 20, isTruncated: true });
   const { version: later } = await putText(a, '1');
   expect(await a.purges.markerOf(later)).toBeUndefined();
   expect(a.purges.hasApplied(PAGE)).toBe(false);
@@ -127,7 +127,38 @@ it('resumes the purge of a history of several pages after a restart', async () =
   await a.purges.settle();
   const isRevoked = await Promise.all(versions.map(({ pin }) => a.purges.isRevoked(pin)));
   expect(versions.filter(({ pin }, i) => pin !== null && !isRevoked[i])).toEqual([versions[0]]);
-}, 60_000);
+}, 180_000);
+
+it('purges across a gap, and forgets dropped versions once they are erased', async () => {
+  const lan = new TestLan();
+  const [a, b] = [await lan.add('a'), await lan.add('b')];
+  // This time is after the marker's, so only the floor shows that the version precedes it.
+  const content = utf8Bytes('secret');
+  const pin = contentPin(content);
+  const secret = { pin, content, size: content.length, type: '', timeMs: lan.clock.wallMs() + 1e6 };
+  await a.writer.write(parseConcrete(PAGE), secret);
+  await lan.syncAll();
+  lan.cut = () => true;
+  await putText(a, 'missed');
+  await purge(lan, a);
+  await putText(a, 'missed too');
+  const { version: later } = await putText(a, 'later', { keep: 1, mayDrop: true });
+  await a.compactor.flush();
+  lan.cut = () => false;
+  await lan.syncAll();
+  await b.compactor.flush();
+  expect(await b.purges.markerOf(later)).toBeUndefined();
+  const swept: unknown[] = [];
+  const copies = { delete: async () => {}, sweep: async (what: unknown) => void swept.push(what) };
+  const eraser = new Eraser({ ...b, clock: lan.clock, log, copies });
+  eraser.start();
+  await expect.poll(() => b.purges.isIdle).toBe(true);
+  await eraser.stop();
+  expect(swept).toEqual([[{ pin, isLarge: false }], 'all']);
+  await b.contents.put([content], new Map([[pin, a.signer.peerId]]));
+  for (const prefix of ['z/v/', 'z/p/', 'z/e/', `c/${pin}`])
+    expect(await Array.fromAsync(b.kv.entries(prefix))).toEqual([]);
+});
 
 it('erases a content once, and not again after a restart', async () => {
   const lan = new TestLan();

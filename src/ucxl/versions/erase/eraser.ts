@@ -24,15 +24,18 @@ export interface OtherCopies {
   delete(pin: string): Promise<void>;
   /**
    * Removes all traces of deleted contents from caches and from the files on disk.
+   * @param contents `all` if it is unknown which were deleted.
    * @throws DISK_FAILED.
    */
-  sweep(contents: readonly Revoked[]): Promise<void>;
+  sweep(contents: readonly Revoked[] | 'all'): Promise<void>;
 }
 
 export interface EraserDeps extends Pick<Env, 'clock' | 'log'> {
   readonly purges: Purges;
   readonly contents: Pick<ContentStore, 'drop'>;
   readonly copies: OtherCopies;
+  /** Deletes all versions that floors cover, without their grace period. */
+  readonly flush?: () => Promise<void>;
   readonly reserve?: Pick<DiskReserve, 'prepareDeletion' | 'onRecovered'> | undefined;
 }
 
@@ -127,7 +130,7 @@ export class Eraser {
   }
 
   async #round(signal: AbortSignal): Promise<void> {
-    const { purges, copies, reserve } = this.#deps;
+    const { purges, copies, reserve, flush } = this.#deps;
     // A long history takes minutes, and must not delay a shutdown.
     await unlessAborted(purges.settle(), signal);
     if (signal.aborted) return;
@@ -144,6 +147,10 @@ export class Eraser {
       await copies.sweep(deleted);
       await purges.markErased(deleted);
     }
+    await purges.sweepDropped(async () => {
+      await flush?.();
+      await copies.sweep('all');
+    });
   }
 
   /** @returns the contents of which every copy was deleted. The others must stay for now. */

@@ -26,8 +26,9 @@
  * | `z/p/<pin>` | a revoked content |
  * | `z/t/<pin>` | empty; the content must be checked |
  * | `z/e/<pin>` | empty; the content must be erased |
- * | `z/r/<pin>/<offset>` | empty; a version references the content |
- * | `z/r` | the offset of the first version not yet in that index, which is built on demand |
+ * | `z/s` | empty; the database's files must be rewritten, because a purge covers dropped versions |
+ *
+ * The rows of a version and of its content go away when the version is dropped and deleted.
  * @module
  */
 import { z } from 'zod';
@@ -41,7 +42,8 @@ import { SerialQueue } from '../../../base/serial-queue.ts';
 import { parseSeries } from '../../parse.ts';
 import type { Purged } from '../../version-reader.ts';
 import type { ContentStore } from '../store/content-store.ts';
-import { padded, readNumber } from '../store/rows.ts';
+import { covers, firstKept } from '../store/floor.ts';
+import { readNumber } from '../store/rows.ts';
 import { readBatch, type VersionStore } from '../store/store.ts';
 import { byRank, type Version } from '../store/version.ts';
 import { applyMarkers } from './purge-rule.ts';
@@ -55,7 +57,7 @@ import {
 } from './stored-history.ts';
 
 export interface PurgesDeps extends HistoryDeps {
-  readonly store: HistoryDeps['store'] & Pick<VersionStore, 'end' | 'records' | 'onAdded'>;
+  readonly store: VersionStore;
   readonly contents: Pick<ContentStore, 'refuse'>;
 }
 
@@ -100,8 +102,7 @@ const keys = {
   revoked: (pin: string) => `z/p/${pin}`,
   unchecked: (pin: string) => `z/t/${pin}`,
   unerased: (pin: string) => `z/e/${pin}`,
-  references: (pin: string) => `z/r/${pin}/`,
-  indexCursor: 'z/r',
+  sweep: 'z/s',
 } as const;
 const nameIn = (key: string): string => key.slice(keys.address('').length);
 const EMPTY = new Uint8Array();
@@ -133,6 +134,8 @@ export class Purges {
   /** False only if there is no such row. */
   #hasUnchecked = false;
   #hasUnerased = false;
+  /** Counts the markers that need a rewrite of the database's files. */
+  #sweepsDue = 0;
   /** The offset of the first version not yet scanned, in memory and as last persisted. */
   #next = 0;
   #stored = 0;
@@ -149,7 +152,11 @@ export class Purges {
     const purges = new Purges(deps);
     await purges.#load();
     deps.store.onAdded((version, n) => purges.#onAdded(version, n));
-    deps.contents.refuse((pin) => purges.isRevoked(pin));
+    const { store } = deps;
+    // A fetch can end after its version was deleted, and no later purge would find that content.
+    const isUnused = async (pin: string): Promise<boolean> =>
+      store.hasFloors && store.isIndexed && !(await store.isReferenced(pin));
+    deps.contents.refuse(async (pin) => (await purges.isRevoked(pin)) || isUnused(pin));
     return purges;
   }
 
@@ -161,16 +168,12 @@ export class Purges {
     }
     this.#hasUnchecked = await this.#hasAny(keys.unchecked(''));
     this.#hasUnerased = await this.#hasAny(keys.unerased(''));
-    this.#next = await this.#cursor(keys.cursor);
+    this.#sweepsDue = Number(await this.#has(keys.sweep));
+    const cursor = readNumber((await this.#deps.kv.get(keys.cursor)) ?? encode(0));
+    // A cursor beyond the end means that the feed lost its tail.
+    this.#next = cursor > this.#deps.store.end ? 0 : cursor;
     this.#stored = this.#next;
     this.#hasScanned = this.#isScanned;
-  }
-
-  async #cursor(key: string): Promise<number> {
-    const row = await this.#deps.kv.get(key);
-    const n = row === undefined ? 0 : readNumber(row);
-    // A cursor beyond the end means that the feed lost its tail.
-    return n > this.#deps.store.end ? 0 : n;
   }
 
   async #has(key: string): Promise<boolean> {
@@ -215,7 +218,9 @@ export class Purges {
 
   /** Whether every purged content is erased, as far as the versions have been scanned. */
   get isIdle(): boolean {
-    return this.#dirty.size === 0 && !this.#hasUnchecked && !this.#hasUnerased;
+    return (
+      this.#dirty.size === 0 && !this.#hasUnchecked && !this.#hasUnerased && this.#sweepsDue === 0
+    );
   }
 
   /**
@@ -227,6 +232,8 @@ export class Purges {
     if (this.#dirty.size === 0 && !this.#hasUnchecked) return;
     await this.#settling.run(async () => {
       for (const at of [...this.#dirty]) await this.#apply(at);
+      // `changes` emits before the rows are written.
+      await this.#queue.idle();
       for await (const rows of inBatches(this.#deps.kv.entries(keys.unchecked(''))))
         await this.settleContents(rows.map(([key]) => nameIn(key)));
       await this.#queue.run(async () => {
@@ -239,6 +246,7 @@ export class Purges {
   async settleContents(pins: readonly string[]): Promise<void> {
     await this.#scan();
     if (this.#dirty.size === 0 && !this.#hasUnchecked) return;
+    await this.#deps.store.indexed();
     for (let from = 0; from < pins.length;) {
       const awaited = await this.#queue.run(() => this.#check(pins.slice(from, from + BATCH_SIZE)));
       for (const at of awaited) await this.#apply(at);
@@ -255,14 +263,20 @@ export class Purges {
       this.#isScanning = true;
       try {
         do {
-          const [versions, next] = await this.#feed(this.#next, end);
-          const pins = [...this.#newPins, ...versions.flatMap(([{ pin }]) => pin ?? [])];
-          const dirty = new Set(versions.flatMap(([one]) => (this.#note(one) ? one.at : [])));
+          const { entries, next } = await readBatch(store, this.#next, BATCH_SIZE, end);
+          const versions = entries.map(([version]) => version);
+          const pins = [...this.#newPins, ...versions.flatMap(({ pin }) => pin ?? [])];
+          const dirty = new Set(versions.flatMap((one) => (this.#note(one) ? one.at : [])));
           const isRevoked = await Promise.all(pins.map((pin) => this.isRevoked(pin)));
           const ops = [
             ...this.#recheck(pins.filter((_, i) => isRevoked[i])),
             ...dirty.values().map((at) => put(keys.address(at), encode(0))),
           ];
+          for (const { at, isPurge } of versions) {
+            if (isPurge !== true || !(await this.#hasDropped(at))) continue;
+            this.#sweepsDue++;
+            ops.push(put(keys.sweep));
+          }
           if (ops.length > 0 || mustSave) {
             await kv.batch([...ops, put(keys.cursor, encode(next))]);
             this.#stored = next;
@@ -278,21 +292,8 @@ export class Purges {
     });
   }
 
-  /** Applies all purges before versions are dropped. @throws DISK_FAILED. */
-  beforeDrop(_versions: readonly Version[]): Promise<void> {
-    return this.settle();
-  }
-
-  /** Removes the rows of deleted versions. @throws DISK_FAILED. */
-  afterDelete(versions: readonly Version[]): Promise<void> {
-    const purged = versions.filter(({ at }) => this.#addresses.has(at));
-    return this.#deps.kv.batch(purged.map(({ id }) => ({ type: 'del', key: keys.version(id) })));
-  }
-
-  /** Returns the next batch of versions with their offsets, and the offset after it. */
-  async #feed(from: number, end: number) {
-    const { entries, next } = await readBatch(this.#deps.store, from, BATCH_SIZE, end);
-    return [entries, next] as const;
+  async #hasDropped(at: string): Promise<boolean> {
+    return firstKept(await this.#deps.store.floorOf(at)) > 1;
   }
 
   /** @returns whether the version is a marker, or may be covered by one. */
@@ -335,14 +336,14 @@ export class Purges {
     const history = new StoredHistory(this.#deps, at, end);
     const references = (pin: string) => this.#references(pin);
     const purged: (readonly [Version, marker: StoredVersion])[] = [];
+    const floor = await this.#deps.store.floorOf(at);
     await history.clearNotes();
-    await this.#queue.run(() => this.#indexReferences());
     const { markers, cleanFrom } = await applyMarkers<StoredVersion>({
       descending: () => history.descending(),
       ascending: (fromSeq) => history.ascending(fromSeq),
       seqOf: (id) => history.seqOf(id),
       concurrent: history.concurrent,
-      isCovered: () => false,
+      isCovered: (version) => covers(floor, version),
       async *withContent(pin) {
         for await (const one of references(pin)) if (one.at === at && one.n < end) yield one;
       },
@@ -370,8 +371,12 @@ export class Purges {
 
   #mark(purged: readonly (readonly [Version, marker: { readonly n: number }])[]): Promise<void> {
     return this.#queue.run(async () => {
-      const isMarked = await Promise.all(purged.map(([{ id }]) => this.#has(keys.version(id))));
-      const fresh = purged.filter((_, i) => !isMarked[i]);
+      const { store } = this.#deps;
+      // Nothing would remove the row of a version that has been deleted meanwhile.
+      const needsRow = async (id: VersionId): Promise<boolean> =>
+        !(await this.#has(keys.version(id))) && (!store.hasFloors || store.has(id));
+      const isFresh = await Promise.all(purged.map(([{ id }]) => needsRow(id)));
+      const fresh = purged.filter((_, i) => isFresh[i]);
       if (fresh.length === 0) return;
       await this.#deps.kv.batch([
         ...fresh.map(([{ id }, { n }]) => put(keys.version(id), encode(n))),
@@ -385,7 +390,6 @@ export class Purges {
    * @returns the addresses whose markers must be applied before the rest can be decided.
    */
   async #check(pins: readonly string[]): Promise<ReadonlySet<string>> {
-    await this.#indexReferences();
     const awaited = new Set<string>();
     /** The time of each marker, by its offset. */
     const times = new Map<number, Promise<number>>();
@@ -397,7 +401,9 @@ export class Purges {
       ]);
       if (before !== undefined && !isQueued) return [];
       let revocation: Revocation | undefined;
+      let isReferenced = false;
       for await (const { at, id, seq, n, size, timeMs } of this.#references(pin)) {
+        isReferenced = true;
         const row = await this.#deps.kv.get(keys.version(id));
         if (row === undefined) {
           const address = this.#addresses.get(at);
@@ -416,6 +422,8 @@ export class Purges {
         };
       }
       const done = isQueued ? [del(keys.unchecked(pin))] : [];
+      // A content whose versions were dropped must still be erased.
+      if (!isReferenced) revocation = before;
       if (revocation !== undefined)
         return [...done, put(keys.revoked(pin), encode(revocation)), this.#erase(pin)];
       this.#erasing.delete(pin);
@@ -438,25 +446,53 @@ export class Purges {
     return row && decode('revoked content row', revocationRow, row, 128);
   }
 
-  async #indexReferences(): Promise<void> {
-    const { kv, store } = this.#deps;
-    const { end } = store;
-    for (let from = await this.#cursor(keys.indexCursor); from < end;) {
-      const [versions, next] = await this.#feed(from, end);
-      const ops = versions.flatMap(([{ pin }, n]) =>
-        pin === null ? [] : put(keys.references(pin) + padded(n)),
-      );
-      await kv.batch([...ops, put(keys.indexCursor, encode(next))]);
-      from = next;
+  async *#references(pin: string): AsyncGenerator<StoredVersion> {
+    const { store } = this.#deps;
+    await store.indexed();
+    for await (const n of store.references(pin)) {
+      const version = await versionAt(store, n);
+      if (version?.pin === pin) yield version;
     }
   }
 
-  async *#references(pin: string): AsyncGenerator<StoredVersion> {
-    const prefix = keys.references(pin);
-    for await (const [key] of this.#deps.kv.entries(prefix)) {
-      const version = await versionAt(this.#deps.store, Number(key.slice(prefix.length)));
-      if (version?.pin === pin) yield version;
-    }
+  /** Applies the purges to versions while they are still part of the history. */
+  async beforeDrop(versions: readonly Version[]): Promise<void> {
+    if (this.#hasScanned && this.#addresses.size === 0) return;
+    for (const version of versions) await this.markerOf(version);
+    await this.settleContents([...new Set(versions.flatMap(({ pin }) => pin ?? []))]);
+  }
+
+  /** Removes the rows of deleted versions. A content keeps its rows until it is erased. */
+  async afterDelete(versions: readonly Version[]): Promise<void> {
+    if (this.#addresses.size === 0) return;
+    const { kv, store } = this.#deps;
+    const rowsOf = async (pin: string): Promise<readonly KeyValueOp[]> => {
+      const [isRevoked, isShared] = [await this.isRevoked(pin), await store.isReferenced(pin)];
+      // The remaining versions with this content may all be purged.
+      if (!isRevoked) return isShared ? this.#recheck([pin]) : [];
+      return isShared || (await this.#has(keys.unerased(pin))) ? [] : [del(keys.revoked(pin))];
+    };
+    await this.#queue.run(async () => {
+      const pins = [...new Set(versions.flatMap(({ pin }) => pin ?? []))];
+      const marked = versions.filter(({ at }) => this.#addresses.has(at));
+      const ops = (await Promise.all(pins.map(rowsOf))).flat();
+      ops.push(...marked.map(({ id }) => del(keys.version(id))));
+      if (ops.length > 0) await kv.batch(ops);
+    });
+  }
+
+  /**
+   * Runs `sweep` if a purge covers versions that were dropped before it. Their contents are unknown,
+   * and may remain in the database's files.
+   */
+  async sweepDropped(sweep: () => Promise<void>): Promise<void> {
+    const due = this.#sweepsDue;
+    if (due === 0) return;
+    await sweep();
+    await this.#queue.run(async () => {
+      if (this.#sweepsDue === due) await this.#deps.kv.del(keys.sweep);
+      this.#sweepsDue -= due;
+    });
   }
 
   /** Returns the marker that purged a version, or undefined if it is not purged. */
@@ -490,10 +526,12 @@ export class Purges {
   async purgedContent(pin: string): Promise<Purged | undefined> {
     if (this.#hasScanned && this.#addresses.size === 0) return undefined;
     await this.settleContents([pin]);
-    const revocation = await this.#revocation(pin);
-    const version = revocation && (await versionAt(this.#deps.store, revocation.n));
-    const marker = version && (await this.markerOf(version));
-    return marker && { version, marker };
+    if (!(await this.isRevoked(pin))) return undefined;
+    for await (const version of this.#references(pin)) {
+      const marker = await this.markerOf(version);
+      return marker && { version, marker };
+    }
+    return undefined;
   }
 
   async summary(at: string): Promise<PurgeSummary> {
@@ -518,12 +556,13 @@ export class Purges {
     const pins = new Set(purged.flatMap(({ pin }) => pin ?? []));
     if (!isTruncated) await this.settleContents([...pins]);
     const latest = await store.latest(parseSeries(at));
+    const isIncomplete = isTruncated || (await this.#hasDropped(at));
     const endsWithMarker = latest?.id === marker?.id && latest?.open === 1;
     return {
       marker,
       // The copies of a retried write count once, as in the history.
       purged: new Set(purged.map(({ id, pin, request }) => `${request ?? id} ${pin}`)).size,
-      hasRemaining: purged.length < written.length || (isTruncated && !endsWithMarker),
+      hasRemaining: purged.length < written.length || (isIncomplete && !endsWithMarker),
       pins,
       isTruncated,
     };
@@ -531,7 +570,6 @@ export class Purges {
 
   /** Returns up to `limit` addresses that have a content in a version that is not purged. */
   async addressesWith(pin: string, limit: number): Promise<readonly string[]> {
-    await this.#queue.run(() => this.#indexReferences());
     const found = new Set<string>();
     for await (const version of this.#references(pin)) {
       if (!found.has(version.at) && (await this.markerOf(version)) === undefined)
@@ -543,18 +581,21 @@ export class Purges {
 
   /** Whether the stored markers of an address have been applied. */
   hasApplied(at: string): boolean {
-    return this.#next === this.#deps.store.end && !this.#dirty.has(at);
+    const isScanned = this.#next === this.#deps.store.end;
+    // A compaction record advances the feed without an event.
+    if (!isScanned) this.changes.emit();
+    return isScanned && !this.#dirty.has(at) && this.#sweepsDue === 0;
   }
 
   async isRevoked(pin: string | null): Promise<boolean> {
     return pin !== null && (await this.#revocation(pin)) !== undefined;
   }
 
-  /** Whether a content is revoked, and this host has no copy of it. */
+  /** Whether a content is revoked or has lost all its versions, and this host has no copy of it. */
   async isErased(pin: string): Promise<boolean> {
     // In the order in which a content passes through these rows.
-    if (!(await this.isRevoked(pin)) || (await this.#has(keys.unchecked(pin)))) return false;
-    return !(await this.#has(keys.unerased(pin)));
+    if (!(await this.isRevoked(pin)) && (await this.#deps.store.isReferenced(pin))) return false;
+    return !(await this.#has(keys.unchecked(pin))) && !(await this.#has(keys.unerased(pin)));
   }
 
   /**
@@ -590,6 +631,7 @@ export class Purges {
   /** Yields the revoked contents of which this host may have a copy, in pages, for one eraser. */
   async *unerased(): AsyncGenerator<readonly Revoked[]> {
     if (!this.#hasUnerased) return;
+    await this.#queue.idle();
     for await (const rows of inBatches(this.#deps.kv.entries(keys.unerased('')), ERASURE_PAGE)) {
       const pins = rows.splice(0).map(([key]) => nameIn(key));
       // A version that arrives from now on removes its content. An earlier one is applied first.
@@ -619,8 +661,14 @@ export class Purges {
    */
   markErased(contents: readonly Revoked[]): Promise<void> {
     return this.#queue.run(async () => {
-      const done = contents.filter(({ pin }) => this.mayErase(pin));
-      await this.#deps.kv.batch(done.map(({ pin }) => del(keys.unerased(pin))));
+      const { kv, store } = this.#deps;
+      const ops: KeyValueOp[] = [];
+      for (const { pin } of contents) {
+        const isLast = store.hasFloors && !(await store.isReferenced(pin));
+        if (!this.mayErase(pin)) continue;
+        ops.push(del(keys.unerased(pin)), ...(isLast ? [del(keys.revoked(pin))] : []));
+      }
+      await kv.batch(ops);
     });
   }
 }
