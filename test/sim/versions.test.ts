@@ -7,6 +7,12 @@ it('upholds A1, A2, A5, A8, A9, A11 and A12 for 200 seeds', () =>
 
 it('upholds A10 for 20 seeds with purges', () => versionsHold({ from: 1_000_001, seeds: 20 }));
 
+it('upholds A13 and A14 for 40 seeds with floors', async () => {
+  const { code, output } = await simulate('versions', ['--seeds', '40', '--from', '2000001']);
+  expect(code, output).toBe(0);
+  expect(output).toMatch(/ \d{3,} versions dropped, \d{2,} values expired/);
+});
+
 it('upholds A9 if the voters complete another write during a retry', async () => {
   const { code, output } = await simulate('versions', ['--seeds', '1', '--from', '237139']);
   expect(code, output).toBe(0);

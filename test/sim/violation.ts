@@ -36,6 +36,8 @@ export const INVARIANTS = [
   'A10',
   'A11',
   'A12',
+  'A13',
+  'A14',
   /** Properties of a key's history, which the simulator in keys/ defines. */
   'ROLLBACK',
   'EPOCH',

@@ -28,7 +28,20 @@ export interface Stats {
   /** Disks that were lost or rolled back. */
   disks: number;
   crashes: number;
+  /** Versions that floors removed. */
+  dropped: number;
+  expired: number;
 }
+
+export const noStats = (): Stats => ({
+  writes: 0,
+  conflicts: 0,
+  forks: 0,
+  disks: 0,
+  crashes: 0,
+  dropped: 0,
+  expired: 0,
+});
 
 interface Acknowledged {
   readonly version: Version;
@@ -40,12 +53,12 @@ interface Acknowledged {
 /** How many version numbers per address are looked up on each host. */
 const SAMPLED_NUMBERS = 3;
 /** Long enough for a host to ask again for the contents that no peer had. */
-const CONTENT_SYNC_MS = 3_700_000;
+export const CONTENT_SYNC_MS = 3_700_000;
 /** How many requests are retried at the end. */
 const SAMPLED_RETRIES = 3;
 
 export class Checker {
-  readonly stats: Stats = { writes: 0, conflicts: 0, forks: 0, disks: 0, crashes: 0 };
+  readonly stats: Stats = noStats();
   readonly ballots: BallotChecker;
   readonly #world: World;
   /** Versions that were acknowledged to clients. */
@@ -71,14 +84,14 @@ export class Checker {
 
   async started(process: Process): Promise<void> {
     const { service, host } = process;
-    const heads = new Map<string, LatestEntry>();
-    for await (const [, read] of service?.store.scanAddresses('a/') ?? [])
-      heads.set(read().at, read());
-    for (const at of host.latest.keys()) this.#compare(host, at, heads.get(at));
+    for (const at of host.latest.keys())
+      this.#compare(host, at, await service?.store.latest(parseSeries(at)));
   }
 
-  async watch({ service, host }: Process, at: string): Promise<void> {
+  async watch(process: Process, at: string): Promise<void> {
+    const { service, host } = process;
     this.#compare(host, at, await service?.store.latest(parseSeries(at)));
+    if (this.#world.hasFloors) await this.#world.ledger.checkHeads(process, at);
   }
 
   #compare(host: Host, at: string, head: LatestEntry | undefined): void {
@@ -94,7 +107,7 @@ export class Checker {
    */
   checkFork(one: Version, other: Version): void {
     const host = this.#world.hosts.find(({ id }) => id === one.author);
-    if (host?.isIntact === false) return;
+    if (host?.isIntact === false || one.ttlMs !== undefined || other.ttlMs !== undefined) return;
     // The voters can complete a conditional write after its author has used the number again.
     if (this.#world.writes.some(({ at, ifVersion }) => at === one.at && ifVersion === one.seq - 1))
       return;
@@ -158,11 +171,11 @@ export class Checker {
   }
 
   areEqual(): boolean {
-    const hashes = this.#services().map(({ store }) => toHex(store.hash));
+    const hashes = this.services().map(({ store }) => toHex(store.hash));
     return new Set(hashes).size === 1;
   }
 
-  #services(): readonly Service[] {
+  services(): readonly Service[] {
     return this.#world.hosts.map(({ process, name }) => {
       if (process?.service !== undefined) return process.service;
       return this.fail('A5', `${name} does not start`);
@@ -171,7 +184,7 @@ export class Checker {
 
   /** @param durable the result of `durableIds` when the faults stopped. */
   async checkConverged(durable: ReadonlySet<string>): Promise<void> {
-    const services = this.#services();
+    const services = this.services();
     const [first] = services as [Service];
     const versions: Version[] = [];
     for await (const version of first.store.feed(0)) versions.push(version);
@@ -209,13 +222,13 @@ export class Checker {
         const { at, seq, pin } = version;
         if (pin === null) continue;
         const what = `version ${seq} of ${at} on h${i + 1}`;
-        if (((await purges?.markerOf(version)) !== undefined) !== purged.has(version))
+        if (((await purges.markerOf(version)) !== undefined) !== purged.has(version))
           this.fail('A10', `${what} is ${purged.has(version) ? 'not ' : ''}purged`);
         const isStored = (await contents.get(pin)) !== undefined;
-        if (!live.has(pin) && (isStored || (await purges?.isErased(pin)) !== true))
+        if (!live.has(pin) && (isStored || !(await purges.isErased(pin))))
           this.fail('A10', `the content of ${what} is not erased`);
         const isLost = !isStored && this.stats.disks === 0;
-        if (live.has(pin) && (isLost || (await purges?.isRevoked(pin)) === true))
+        if (live.has(pin) && (isLost || (await purges.isRevoked(pin))))
           this.fail('A10', `the content of ${what} is lost`);
       }
     }

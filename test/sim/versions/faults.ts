@@ -17,7 +17,7 @@ export function scheduleFaults(world: World): void {
     world.at(at, () => inject(world, pickWeighted(rng, plan.faults)));
     at += rng.exponential(plan.everyMs);
   }
-  for (let i = 0; i < plan.requests; i++) {
+  for (let i = 0; i < (world.hasFloors ? 0 : plan.requests); i++) {
     world.at(rng.between(0, plan.requestsMs), () => sendRandomRequest(world));
   }
 }

@@ -20,6 +20,8 @@ export class Host {
   lostAt = Number.NEGATIVE_INFINITY;
   /** The latest version of each address that this disk has had. */
   readonly latest = new Map<string, Rank>();
+  /** Called when the process is killed, before the disk loses anything. */
+  onKill = (): void => {};
   /** The time at which it learns of each other member. */
   readonly #learns = new Map<PeerId, number>();
 
@@ -67,6 +69,8 @@ export class Host {
     if (process === undefined) return;
     world.trace(this, power ? 'loses power' : 'is killed');
     process.dead = true;
+    this.onKill();
+    this.onKill = () => {};
     this.process = undefined;
     if (power) this.disk.losePower(world.rng.next());
     world.died(this);

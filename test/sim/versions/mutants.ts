@@ -157,4 +157,53 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     expects: ['A5'],
     seed: 116,
   },
+  {
+    name: 'a floor covers the versions of authors that its writer has not seen',
+    edits: [
+      {
+        file: 'src/ucxl/versions/store/floor.ts',
+        snippet: '(mark[0] === name || mark[0] === OTHERS)',
+        replacement: 'true',
+      },
+    ],
+    expects: ['A13'],
+    seed: 2_000_001,
+  },
+  {
+    name: 'a head stays although a version after a gap covers it',
+    edits: [
+      {
+        file: ADMISSION,
+        snippet: 'if (followsGap || version.isCompaction)',
+        replacement: 'if (version.isCompaction)',
+      },
+    ],
+    expects: ['A13'],
+    seed: 2_000_001,
+  },
+  {
+    name: 'a value expires a tenth early',
+    edits: [
+      {
+        file: 'src/ucxl/versions/erase/expiry.ts',
+        snippet: 'const DRIFT = 1.001;',
+        replacement: 'const DRIFT = 0.9;',
+      },
+    ],
+    expects: ['A14'],
+    seed: 2_000_001,
+  },
+  {
+    name: 'a version after a gap counts as concurrent with a purge marker',
+    edits: [
+      {
+        file: 'src/ucxl/versions/erase/purge-rule.ts',
+        snippet: 'if ((await concurrent.get(parent)) & bit) continue;',
+        replacement:
+          'if ((await concurrent.get(parent)) & bit || !(await history.seqOf(parent))) continue;',
+      },
+    ],
+    expects: ['A10'],
+    seed: 2_000_001,
+  },
 ];

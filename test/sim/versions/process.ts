@@ -6,13 +6,18 @@ import { millis } from '../../../src/base/brands.ts';
 import type { Clock, Logger } from '../../../src/base/ports.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
 import { BallotStore } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
+import { Compactor } from '../../../src/ucxl/versions/erase/compactor.ts';
 import { Eraser } from '../../../src/ucxl/versions/erase/eraser.ts';
+import { Expiry } from '../../../src/ucxl/versions/erase/expiry.ts';
 import { Purges } from '../../../src/ucxl/versions/erase/purges.ts';
+import { VersionRetention } from '../../../src/ucxl/versions/erase/retention.ts';
+import { Uploads } from '../../../src/ucxl/versions/erase/uploads.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
 import { SyncState } from '../../../src/ucxl/versions/quorum/sync-state.ts';
 import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
 import { WantList } from '../../../src/ucxl/versions/store/want-list.ts';
+import { Versions } from '../../../src/ucxl/versions/versions.ts';
 import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
@@ -32,7 +37,8 @@ export interface Service {
   readonly contents: ContentStore;
   readonly exchange: Exchange;
   readonly writer: VersionWriter;
-  readonly purges?: Purges;
+  readonly versions: Versions;
+  readonly purges: Purges;
 }
 
 export class Process implements DiskUser {
@@ -93,12 +99,14 @@ export class Process implements DiskUser {
     const { clusterId, checker } = world;
     const { signer } = host;
     const { direct } = this.endpoint;
-    const kv = host.disk.port(this);
+    const port = host.disk.port(this);
+    const kv = world.hasFloors ? world.ledger.observed(host, port) : port;
     const contents = await ContentStore.open(kv);
     const store = await VersionStore.open({
       kv,
       contents,
       clusterId,
+      clock,
       nextTurn,
       random: world.randomOf(host),
       memberCount: () => world.hosts.length,
@@ -108,13 +116,11 @@ export class Process implements DiskUser {
       },
     });
     const wantList = await WantList.open({ kv, store, contents });
-    const purges = world.hasPurges && (await Purges.open({ kv, store, contents, nextTurn }));
-    const purging = purges ? { purges } : {};
+    const purges = await Purges.open({ kv, store, contents, nextTurn });
+    const purging = world.hasPurges ? { purges } : {};
     const log = this.#logger();
     const voters = world.hosts.map(({ id }) => id);
     const exchange = new Exchange({
-      kv,
-      rule: () => ({ keep: 0, ageMs: 0 }),
       // No invariant may depend on the verdicts, so each host suspects the others in turn.
       speed: {
         isSlow: (peer) => peer !== host.id && peer === voters[(world.now >> 12) % voters.length],
@@ -124,6 +130,8 @@ export class Process implements DiskUser {
       clusterId,
       store,
       contents,
+      kv,
+      rule: () => world.rule,
       wantList,
       ballots: checker.ballots.observed(host, await BallotStore.open(kv, clock.now())),
       direct,
@@ -141,6 +149,7 @@ export class Process implements DiskUser {
       forked: (one, other) => checker.checkFork(one, other),
       refused: (peer, reason) => checker.fail('A5', `${host.name} refuses ${peer}: ${reason}`),
     });
+    const members = () => voters.filter((id) => host.knows(id));
     const writer = new VersionWriter({
       ...purging,
       store,
@@ -149,10 +158,46 @@ export class Process implements DiskUser {
       signer,
       clusterId,
       clock,
-      members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
+      members,
+    });
+    const large = {
+      isWanted: () => false,
+      isStoring: () => false,
+      unpin: nextTurn,
+      publish: nextTurn,
+    };
+    const connected = () => direct.connected();
+    const parts = { kv, store, contents, purges, exchange, writer, clock, log, large, nextTurn };
+    const compactor = new Compactor(parts);
+    const copies = { delete: nextTurn, sweep: nextTurn };
+    const eraser = new Eraser({ ...parts, copies, flush: () => compactor.flush() });
+    const uploads = new Uploads({ ...parts, isInSync: () => true });
+    const cautiousWallMs = clock.wallMs;
+    const self = host.id;
+    const versions = new Versions({
+      ...parts,
+      self,
+      eraser,
+      uploads,
+      members,
+      connected,
+      cautiousWallMs,
+    });
+    const retention = new VersionRetention({
+      ...parts,
+      compactor,
+      cautiousWallMs,
+      rules: exchange.rules,
+      mayWrite: (at) => at.includes('shared') || at === host.privateAddress,
+      dropBelow: (at, seq) => versions.dropBelow(at, seq),
+    });
+    const expiry = new Expiry({
+      ...parts,
+      expire: (value) => versions.expire(value),
+      turn: () => voters.filter((id) => id === self || connected().includes(id)).indexOf(self),
     });
     await this.lives();
-    this.service = { store, contents, exchange, writer, ...purging };
+    this.service = { store, contents, exchange, writer, versions, purges };
     store.onAdded((version) => {
       checker.ballots.checkChosen(host, version);
       checker.watch(this, version.at).catch(() => {
@@ -161,8 +206,8 @@ export class Process implements DiskUser {
     });
     await checker.started(this);
     exchange.start();
-    const copies = { delete: nextTurn, sweep: nextTurn };
-    if (purges) new Eraser({ purges, contents, copies, clock, log }).start();
+    if (world.hasPurges) eraser.start();
+    if (world.hasFloors) for (const task of [compactor, retention, expiry]) task.start();
     world.net.begin(host);
   }
 

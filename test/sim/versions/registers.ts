@@ -6,6 +6,7 @@
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import type { Version } from '../../../src/ucxl/versions/store/version.ts';
+import { put } from './floors.ts';
 import type { Service } from './process.ts';
 import { type WriteRequest, writeTo } from './requests.ts';
 import type { World } from './world.ts';
@@ -88,13 +89,16 @@ export class Registers {
     });
     write.inDoubt++;
     try {
-      await writeTo(service, write.request);
+      await (world.hasFloors
+        ? put(service, { ...write.request, keep: 1, mayDrop: true })
+        : writeTo(service, write.request));
       write.acknowledged = this.#tick++;
       write.inDoubt--;
     } catch (thrown) {
       const { code } = toBzzzError(thrown);
       if (code === 'CONFLICT' && write.request.at === CONDITIONAL) write.isRefused = true;
-      else if (code !== 'NO_QUORUM') throw thrown;
+      // With floors, GONE leaves the outcome unknown, and BUSY precedes the first sync.
+      else if (code !== 'NO_QUORUM' && !(world.hasFloors && /GONE|BUSY/.test(code))) throw thrown;
     }
     stop();
     world.trace(host, `ends an attempt of ${JSON.stringify(write)}`);
@@ -133,7 +137,9 @@ export class Registers {
       this.#checkLatest((await service.store.topHeads(at, 1))[0], acknowledged);
     }
     const history: Version[] = [];
-    for await (const one of service.store.feed(0)) if (one.at === CONDITIONAL) history.push(one);
+    if (world.hasFloors) history.push(...world.ledger.versionsAt(CONDITIONAL));
+    else
+      for await (const one of service.store.feed(0)) if (one.at === CONDITIONAL) history.push(one);
     if (history.some(({ seq }, i) => seq !== i + 1))
       this.#fail('A11', `conditional writes created versions ${history.map(({ seq }) => seq)}`);
     for (const { request, acknowledged, isRefused } of this.#writesAt(CONDITIONAL)) {

@@ -4,8 +4,9 @@
  */
 import type { SeedResult } from '../seeds.ts';
 import { Violation } from '../violation.ts';
-import type { Stats } from './checker.ts';
+import { CONTENT_SYNC_MS, type Stats } from './checker.ts';
 import { scheduleFaults } from './faults.ts';
+import { Floors } from './floors.ts';
 import { Registers } from './registers.ts';
 import { World } from './world.ts';
 
@@ -29,6 +30,8 @@ export async function runSeed(seed: number, trace: boolean): Promise<VersionSeed
     scheduleFaults(world);
     const registers = new Registers(world);
     registers.schedule();
+    const floors = world.hasFloors ? new Floors(world) : undefined;
+    floors?.schedule();
     await world.run(plan.chaosMs);
     world.trace(undefined, 'faults stop');
     const durable = checker.durableIds();
@@ -38,10 +41,13 @@ export async function runSeed(seed: number, trace: boolean): Promise<VersionSeed
     await world.run(80_000);
     for (; !checker.areEqual(); settled++) {
       if (settled === timeoutMinutes)
-        checker.fail('A5', `hosts differ after ${timeoutMinutes} quiet minutes`);
+        checker.fail(
+          'A5',
+          `hosts differ after ${timeoutMinutes} quiet minutes${world.ledger.differences()}`,
+        );
       await world.run(MINUTE);
     }
-    await checker.checkConverged(durable);
+    await (floors ? checkFloors(world, floors) : checker.checkConverged(durable));
     await registers.checkConverged(world.rng.pick(hosts).process!.service!);
   } catch (thrown) {
     violation = asViolation(thrown);
@@ -51,6 +57,16 @@ export async function runSeed(seed: number, trace: boolean): Promise<VersionSeed
   const { events, now, lines } = world;
   const stats = { ...checker.stats, crashes: world.crashes };
   return { seed, violation, events, ms: now, settled, stats, lines };
+}
+
+async function checkFloors(world: World, floors: Floors): Promise<void> {
+  const { checker, ledger } = world;
+  // Long enough for clocks that are behind to reach the retention age, and for the grace period.
+  await world.run(15 * MINUTE);
+  if (await ledger.lacksContent(checker.services())) await world.run(CONTENT_SYNC_MS);
+  if (!checker.areEqual()) checker.fail('A13', `hosts differ again${ledger.differences()}`);
+  await ledger.checkConverged(checker.services(), (at) => floors.keptBy(at));
+  await floors.checkConverged(world.rng.pick(checker.services()));
 }
 
 function asViolation(thrown: unknown): Violation {

@@ -2,6 +2,7 @@
 import './hooks.ts';
 import { runCommand } from '../seeds.ts';
 
+const { noStats } = await import('./checker.ts');
 const { runSeed } = await import('./run-seed.ts');
 
 /** The longest time to convergence, in minutes. */
@@ -9,13 +10,14 @@ let settled = 0;
 
 await runCommand({
   name: 'versions',
-  none: { writes: 0, conflicts: 0, forks: 0, disks: 0, crashes: 0 },
+  none: noStats(),
   async runSeed(seed, trace) {
     const result = await runSeed(seed, trace);
     settled = Math.max(settled, result.settled);
     return result;
   },
-  summarize: ({ stats: { writes, conflicts, forks, disks, crashes } }) =>
+  summarize: ({ stats: { writes, conflicts, forks, disks, crashes, dropped, expired } }) =>
     `${writes} writes acknowledged, ${conflicts} refused, ${forks} addresses with siblings, ` +
-    `${disks} disks lost, ${crashes} crashes, converged after ${settled} minutes`,
+    `${disks} disks lost, ${crashes} crashes, ${dropped} versions dropped, ${expired} values expired, ` +
+    `converged after ${settled} minutes`,
 });

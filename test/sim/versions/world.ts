@@ -4,20 +4,25 @@
  */
 import type { ClusterId } from '../../../src/base/brands.ts';
 import type { Cancel, Random, Signer } from '../../../src/base/ports.ts';
+import type { RetentionRule } from '../../../src/ucxl/versions/erase/member-rules.ts';
+import { KEEP_ALL } from '../../../src/ucxl/versions/store/floor.ts';
 import { testSigner } from '../../support/world.ts';
 import { createRng, type Rng } from '../random.ts';
 import { VirtualTime } from '../time.ts';
 import { Checker } from './checker.ts';
 import { Host } from './host.ts';
+import { Ledger } from './ledger.ts';
 import { Network } from './network.ts';
 import { type Plan, planOf } from './plan.ts';
 import type { WriteRequest } from './requests.ts';
 
 /** A run with more events than this is assumed to be in an endless loop. */
-const MAX_EVENTS = 100_000;
+const MAX_EVENTS = 300_000;
 
 /** Higher seeds also purge. The lower ones are unchanged, because mutants record some of them. */
 const LAST_SEED_WITHOUT_PURGES = 1_000_000;
+/** Higher seeds run the workload of floors.ts. */
+const LAST_SEED_WITHOUT_FLOORS = 2_000_000;
 
 const SIGNERS: readonly Signer[] = await Promise.all(
   Array.from({ length: 6 }, (_, i) => testSigner(`host ${i}`)),
@@ -37,6 +42,10 @@ export class World {
   readonly lines: string[] = [];
   readonly traces: boolean;
   readonly hasPurges: boolean;
+  readonly hasFloors: boolean;
+  readonly ledger = new Ledger(this);
+  /** The retention settings of all hosts. */
+  readonly rule: RetentionRule = { keep: KEEP_ALL, ageMs: 0 };
   /** While true, there are no crashes, losses or delays. */
   peaceful = true;
   crashes = 0;
@@ -50,6 +59,14 @@ export class World {
     this.hasPurges = seed > LAST_SEED_WITHOUT_PURGES;
     this.rng = createRng(seed);
     this.plan = planOf(this.rng);
+    this.hasFloors = seed > LAST_SEED_WITHOUT_FLOORS;
+    if (this.hasFloors && this.rng.chance(0.3))
+      this.rule = { keep: this.rng.pick([1, 4]), ageMs: this.rng.pick([10_000, 60_000]) };
+    // A lost disk suspends most checks of floors, so fewer of their seeds lose one.
+    if (this.hasFloors && this.rng.chance(0.7)) {
+      const faults = this.plan.faults.filter(([fault]) => !fault.endsWith('-disk'));
+      this.plan = { ...this.plan, faults: [...faults, ['isolate', 0.2]] };
+    }
     this.net = new Network(this);
     this.checker = new Checker(this);
     this.hosts = SIGNERS.slice(0, this.plan.hosts).map((signer, i) => new Host(this, i, signer));
