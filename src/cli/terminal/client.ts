@@ -47,6 +47,7 @@ import { interrupted, withoutInterruption } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
 import type { RouteInput, Routes } from '../../client/types.ts';
 import type { WatchedVersion } from '../../ucxl/versions/queries/watch.ts';
+import { INTERRUPTED } from '../../ucxl/versions/queries/watch-cursor.ts';
 import type { Attempt, Failover } from './failover.ts';
 import { LocalDaemon, type LocalOptions } from './local-daemon.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
@@ -419,7 +420,7 @@ export class ControlClient implements HostClient {
       hosts.add(this.peerId);
       const isNew = this.peerId === undefined || versions.isNew(one) || hosts.size === 1;
       if (isNew && !listed.has(key)) yield one;
-      if (one.cursor === from) listed.add(key);
+      if (one.cursor === from || one.cursor === INTERRUPTED) listed.add(key);
       else listed.clear();
     }
   }

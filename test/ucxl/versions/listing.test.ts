@@ -144,6 +144,15 @@ describe('a watch on another host', () => {
     expect(summarize(await take(b, '0.0', 2))).toEqual(['1 2 put', '3 3 put']);
   });
 
+  it('reports a file that was deleted while its start was interrupted', async () => {
+    const { lan, a, b, take } = await cluster();
+    for (const name of [1, 2]) await putText(a, 'x', { at: at(name) });
+    const watch = versionsOf(lan, a).watch(pattern, new AbortController().signal, { from: '0.0' });
+    await watch[Symbol.asyncIterator]().next();
+    await remove(a, 1);
+    expect(summarize(await take(b, watch.cursor, 2))).toEqual(['1 2 rm lagged', '2 1 put lagged']);
+  });
+
   it('gets a cursor that the previous release accepts, while a member runs it', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];

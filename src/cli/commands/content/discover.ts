@@ -8,6 +8,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import type { DiscoverResponse } from '../../../schemas/schemas.ts';
 import { hasLiteralStar, isPlainPath, patternBelow } from '../../../ucxl/file-paths.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/queries/watch.ts';
+import { BEGINNING } from '../../../ucxl/versions/queries/watch-cursor.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -218,9 +219,6 @@ async function watch(
     follower.add(one.address, one.kind);
   }
 }
-
-/** A special cursor that makes the stream begin with the latest version of every match. */
-const BEGINNING = '0.0';
 
 const watchedText = ({ kind, version, address, pin, by }: WatchedVersion): string =>
   table(

@@ -32,6 +32,11 @@ export interface PositionSource {
 export const MAX_POSITIONS = 7;
 export const MAX_CURSOR_LENGTH = 50 * MAX_POSITIONS;
 
+/** Starts a watch with the files that exist. */
+export const BEGINNING = '0.0';
+/** Repeats that start with deletions, because a file that was already sent may have been deleted. */
+export const INTERRUPTED = '0.1';
+
 /**
  * Takes the place of the incarnation in the second position, while a watch has skipped dropped
  * versions and may not have reached their successors yet. Its offset is that of the first of them.

@@ -29,8 +29,10 @@ import { areDuplicates, type Version } from '../store/version.ts';
 import { type SearchOptions, searchLatest } from './search.ts';
 import type { Value, ValueRef } from './values.ts';
 import {
+  BEGINNING,
   formatCursor,
   HOLE,
+  INTERRUPTED,
   type PositionSource,
   type Positions,
   parseCursor,
@@ -112,6 +114,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   /** The feed offset of the next version. Undefined until the initial snapshot has been sent. */
   #next: number | undefined;
   readonly #initialCursor: string;
+  /** Whether a snapshot without deletions has begun to send events. */
+  #hasSentFiles = false;
   /** Positions in other feeds, before which the client has had every version. */
   #peers: readonly Cursor[];
   /** Newer positions, which hold once the client has reached the offset `end` of this feed. */
@@ -145,7 +149,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
 
   /** The cursor for resuming after everything delivered so far. */
   get cursor(): string {
-    return this.#next === undefined ? this.#initialCursor : this.#cursorAt(this.#next);
+    if (this.#next !== undefined) return this.#cursorAt(this.#next);
+    return this.#hasSentFiles ? INTERRUPTED : this.#initialCursor;
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchedVersion, void, undefined> {
@@ -186,7 +191,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     const { end } = store;
     this.#pending = this.#deps.positions?.current();
     // A new watcher has missed nothing, and has no files to delete.
-    const isNew = this.#initialCursor === '0.0';
+    const isNew = this.#initialCursor === BEGINNING;
     let last: WatchedVersion | undefined;
     let after: string | undefined;
     do {
@@ -204,6 +209,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
           if (!isNew) this.#deferred.add(at);
           continue;
         }
+        this.#hasSentFiles = isNew;
         if (last !== undefined) yield last;
         // Repeat the client's own cursor, so that an interrupted snapshot starts over.
         last = {
