@@ -262,6 +262,35 @@ describe('a host that returns', () => {
       expect([await numbersOn(host), host.store.hash]).toEqual([[100, 101], a.store.hash]);
   });
 
+  it('passes on a version after a gap, although it never got the one with the floor', async () => {
+    const lan = new TestLan();
+    const a = await lan.add('a');
+    await write([a], 5, { keep: 2 });
+    await a.compactor.flush();
+    const kept = (await Array.fromAsync(a.store.feed(0))).slice(0, 1);
+    const [b, c] = [await lan.add('b'), await lan.add('c')];
+    for (const [from, to] of [
+      [a, b],
+      [b, c],
+    ] as const) {
+      to.store.noteGaps(await from.store.gapsOf(kept));
+      expect(await to.store.add(kept)).toMatchObject([{ state: 'added' }]);
+    }
+  });
+
+  it('gets a branch whose floor no head states, because it ends in a duplicate', async () => {
+    const { lan, a, b, isolate } = await cluster();
+    lan.cut = () => true;
+    for (const text of ['1', '2', '3']) await putText(a, text, { keep: 2 });
+    for (const text of ['one', 'two', 'three', 'four']) await putText(b, text);
+    for (const host of [a, b]) await putText(host, 'retried', { request: requestOf(1) });
+    await a.store.add(await Array.fromAsync(b.store.feed(0)));
+    await a.compactor.flush();
+    isolate();
+    await lan.syncAll();
+    expect(b.store.hash).toEqual(a.store.hash);
+  });
+
   it('keeps its offline write as a conflict, on every host, until a write merges it', async () => {
     const { lan, a, isolate, settle } = await returned('offline');
     isolate();

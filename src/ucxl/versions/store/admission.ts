@@ -62,6 +62,12 @@ interface LatestRow extends LatestEntry {
   readonly marked: number;
 }
 
+/** The floors that peers have reported for an address, and the statement that covers the highest number. */
+export interface ReportedFloor {
+  readonly floor: Floor;
+  readonly highest: Version;
+}
+
 export interface AdmissionContext {
   /** Returns undefined if this host does not have the version. */
   version(id: VersionId): Promise<Version | undefined>;
@@ -77,7 +83,7 @@ export interface AdmissionContext {
   /** Whether a peer has reported that it dropped a version. */
   isInGap(id: VersionId): boolean;
   /** The floor that came with such reports for an address. */
-  reportedFloor(at: string): Floor | undefined;
+  reportedFloor(at: string): ReportedFloor | undefined;
   /** The highest plausible number of a version that follows a gap. */
   readonly maxSeq: number;
 }
@@ -178,7 +184,8 @@ export async function admit(
   const latest = await loadLatest(batch, address);
   const isCovered = !version.isCompaction && isDroppable(floor, version, latest?.seq ?? 0);
   const stated = mergeFloors(floor, version.floor);
-  const reported = mergeFloors(stated, context.reportedFloor(version.at));
+  const report = context.reportedFloor(version.at);
+  const reported = mergeFloors(stated, report?.floor);
   const parents =
     isCovered || version.isCompaction ? [] : await loadParents(version, reported, context);
   if (parents === undefined) return { state: 'early' };
@@ -205,6 +212,8 @@ export async function admit(
   if (followsGap) {
     history.forgotten = Math.max(history.forgotten, Math.min(version.seq, firstKept(reported)) - 1);
     history.missedUpTo = n + 1;
+    if (report !== undefined && firstKept(reported) > firstKept(stated))
+      batch.put(rowKeys.reported(seriesId(version.at)), encodeFeedRow(report.highest));
   }
   const raised = followsGap ? reported : stated;
   if (raised !== undefined) {

@@ -16,6 +16,7 @@
  * | `a/<project>/<task>/<agent>:<role>/<path>` | the latest version and the number of heads |
  * | `A/<the same>` | the same if that version is a deletion; void while there is a row in `a/` |
  * | `m/<series id>` | the summary of the history (histories.ts) |
+ * | `j/<series id>` | a peer's statement of a floor, on which a version after a gap was admitted |
  * | `mu/<user>` | the bytes of a user's versions |
  * | `z/r/<pin>/<n>` | empty; the version has this content |
  * | `e/<address>` | empty; the latest version has a time to live |
@@ -75,6 +76,7 @@ export const rowKeys = {
     `a/${project}/${task}/${agent}:${role}/${path}`,
   /** @param key from `address`, or a prefix of that. */
   deleted: (key: string) => `A${key.slice(1)}`,
+  reported: (sid: string) => `j/${sid}`,
   summary: (sid: string) => `m/${sid}`,
   user: (name: string) => `mu/${name}`,
   references: (pin: string) => `z/r/${pin}/`,

@@ -32,6 +32,7 @@ import {
   admit,
   type LatestEntry,
   loadLatest,
+  type ReportedFloor,
   readLatestRow,
   readRequestRow,
   type Totals,
@@ -42,7 +43,7 @@ import { CounterChanges, type Counters, loadCounters } from './counters.ts';
 import { type Demand, DiskGate } from './disk-gate.ts';
 import { Drops, type Edit } from './drops.ts';
 import { Duplicates } from './duplicates.ts';
-import { covers, type Floor, mergeFloors } from './floor.ts';
+import { covers, type Floor, firstKept, includes, mergeFloors } from './floor.ts';
 import {
   type History,
   HistoryChanges,
@@ -158,7 +159,7 @@ export class VersionStore {
   readonly #earlierSiblings = new BoundedMap<string, number>(RECENT_CACHE_SIZE);
   readonly #listeners = new Listeners<Version, [n: number, hasContent: boolean]>();
   readonly #gaps = new BoundedMap<VersionId, true>(MAX_GAPS);
-  readonly #reportedFloors = new BoundedMap<string, Floor>(MAX_GAPS);
+  readonly #reportedFloors = new BoundedMap<string, ReportedFloor>(MAX_GAPS);
   /** The offsets of the last versions that followed a gap. */
   readonly #afterGaps = new BoundedMap<number, true>(MAX_GAPS);
   #unindexed: Unindexed;
@@ -311,14 +312,22 @@ export class VersionStore {
     return covers(await this.floorOf(version.at), version);
   }
 
-  /** Returns the heads and the compaction records that state the floor of an address. */
+  /** Returns the versions and compaction records that state the floor of an address. */
   async statementsOf(at: string): Promise<readonly Version[]> {
-    const { compactions } = await this.history(at);
-    const heads = await this.topHeads(at, LIMITS.versionParents);
-    // A version with very many parents has no room for a floor.
-    const parents = heads[0]?.floor === undefined ? (heads[0]?.parents ?? []) : [];
-    const others = await Promise.all([...parents, ...compactions].map((id) => this.version(id)));
-    return [...heads, ...others].flatMap((one) => (one?.floor === undefined ? [] : one));
+    const { compactions, floor } = await this.history(at);
+    const records = await Promise.all(compactions.map((id) => this.version(id)));
+    const all = [...(await this.topHeads(at, LIMITS.versionParents)), ...records];
+    const statements = all.flatMap((one) => (one?.floor === undefined ? [] : one));
+    let stated = statements.map((one) => one.floor).reduce(mergeFloors, undefined);
+    if (floor === undefined || includes(stated, floor)) return statements;
+    // A branch that ends in a duplicate has no head, and a merge of many heads states no floor.
+    for await (const version of this.versionsOf(at, firstKept(floor))) {
+      if (version.floor === undefined || includes(stated, version.floor)) continue;
+      statements.push(version);
+      stated = mergeFloors(stated, version.floor);
+      if (includes(stated, floor)) break;
+    }
+    return statements;
   }
 
   /** Returns what another host needs to add these versions without their dropped parents. */
@@ -329,18 +338,31 @@ export class VersionStore {
       for (const id of ids) {
         if (await this.isLive(id)) continue;
         parents.push(id);
-        if (!floors.has(at)) floors.set(at, await this.statementsOf(at));
+        if (!floors.has(at)) floors.set(at, await this.#justify(at));
       }
     }
     return { parents, floors: [...floors.values()].flat() };
+  }
+
+  /** A host can have a version after a gap, and never get the later one that states the floor. */
+  async #justify(at: string): Promise<readonly Version[]> {
+    const { kv, clusterId } = this.#deps;
+    const statements = await this.statementsOf(at);
+    const first = firstKept(await this.floorOf(at));
+    if (statements.some(({ floor }) => firstKept(floor) >= first)) return statements;
+    const row = await kv.get(rowKeys.reported(seriesId(at)));
+    const reported = row && readIntact(clusterId, decodeFeedRow(row));
+    return reported === undefined ? statements : [...statements, reported];
   }
 
   /** Lets the versions that are added next lack these parents. The caller verifies the signatures. */
   noteGaps({ parents, floors }: Gaps): void {
     for (const id of parents) this.#gaps.set(id, true);
     for (const version of floors.filter((one) => this.#isAuthorized(one))) {
-      const floor = mergeFloors(this.#reportedFloors.get(version.at), version.floor);
-      if (floor !== undefined) this.#reportedFloors.set(version.at, floor);
+      const known = this.#reportedFloors.get(version.at);
+      const floor = mergeFloors(known?.floor, version.floor);
+      const highest = known && firstKept(known.floor) >= firstKept(floor) ? known.highest : version;
+      if (floor !== undefined) this.#reportedFloors.set(version.at, { floor, highest });
     }
   }
 
