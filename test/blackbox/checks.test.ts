@@ -37,6 +37,7 @@ const historyOf = (operations: readonly Operation[], isMixed = false): History =
 const LOST = { result: 'unknown', code: 'NO_RESPONSE' } as const;
 const TIMEOUT = { result: 'unknown', code: 'TIMEOUT' } as const;
 const CONFLICT = { result: 'failed', code: 'CONFLICT' } as const;
+const GONE = { result: 'failed', code: 'GONE' } as const;
 const BUSY = busyAsRefusal<never>({ result: 'unknown', code: 'BUSY' });
 const address = 'file';
 
@@ -161,6 +162,37 @@ const changed = (change: string, second = 1) =>
 const shutdown = (at: string, status: string) => op(at, 'shutdown', {}, ok({ status }));
 const recovered = (overdueMs: number) =>
   op('all 1', 'recovery', { goal: 'it works' }, ok({ overdueMs }));
+/** @param values those of the versions from `first` on. */
+const kept = (at: string, first: number, values: string, isFinal = at.endsWith(' 99')) =>
+  op(
+    at,
+    'kept-history',
+    { address, ...(isFinal && { isFinal }) },
+    ok({ versions: [...values].map((value, i) => ({ version: first + i, value })) }),
+  );
+const compact = (at: string, keep: number, result: number | typeof LOST | typeof CONFLICT) =>
+  op(at, 'compact', { address, keep }, typeof result === 'number' ? ok({ first: result }) : result);
+const keptEvent = (version: number, lagged = false) =>
+  op('h1 9', 'kept-event', { address, version, lagged });
+const lease = { address, ttlMs: 5_000 };
+const acquire = (at: string, owner: string, token: number, waitedMs = 0) =>
+  op(at, 'acquire', { ...lease, owner }, ok({ token, waitedMs }));
+const renew = (at: string, result: number | Outcome<never>) =>
+  op(
+    at,
+    'renew',
+    { ...lease, owner: 'a', token: 2 },
+    typeof result === 'number' ? ok({ token: result, waitedMs: 0 }) : result,
+  );
+const release = (at: string, owner: string) => op(at, 'release', { address, owner }, LOST);
+const held = (seconds: string, token: number) =>
+  op(`app ${seconds}`, 'library-lock', { address, token });
+const beat = (at: string, version: number) => op(at, 'ttl-write', lease, ok({ version }));
+const gone = (at: string, version: number, rest: { isEvent?: true } = {}) =>
+  op(at, 'ttl-read', { address, ...rest }, ok({ version, exists: false }));
+const takeover = (at: string) => op(at, 'takeover', { ...lease, of: 'lock' }, ok({}));
+const fault = (name: string, seconds: string, ...hosts: string[]) =>
+  op(`all ${seconds}`, 'fault', { fault: name, hosts });
 
 interface Examples {
   /** The operations with which each of the histories starts. */
@@ -387,6 +419,113 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     given: [watched('b', 2)],
     good: [[watched('a', 1, 'conflict'), watched('c', 3)]],
     bad: [[watched('a', 1)]],
+  },
+  'kept-durable': {
+    given: [quorum('h1 1', 'a', 1), quorum('h1 2', 'b', 2), quorum('h1 3', 'c', 3)],
+    good: [
+      [kept('h1 99', 1, 'abc')],
+      [kept('h1 9', 3, 'c')],
+      [compact('h1 4', 2, 2), kept('h1 99', 2, 'bc')],
+      [put('h1 4', 'd', 4, { keep: 1 }), kept('h1 99', 4, 'd')],
+      // The compaction may have seen the offline write.
+      [put('h2 4', 'x', 2), compact('h1 5', 1, 3), kept('h1 99', 3, 'c')],
+      [compact('h1 4', 1, LOST), put('h2 5', 'x', 2), kept('h1 99', 3, 'c')],
+    ],
+    bad: [
+      [kept('h1 99', 2, 'bc')],
+      [compact('h1 4', 2, CONFLICT), kept('h1 99', 2, 'bc')],
+      [compact('h1 4', 2, 2), kept('h1 99', 3, 'c')],
+      [compact('h1 4', 1, 3), kept('h1 99', 1, '')],
+      [compact('h1 4', 1, 3), put('h2 5', 'x', 2), kept('h1 99', 3, 'c')],
+    ],
+  },
+  'dropped-final': {
+    given: [quorum('h1 1', 'a', 1), quorum('h1 2', 'b', 2)],
+    good: [
+      [compact('h1 3', 1, 2), kept('h1 4', 2, 'b'), kept('h2 4', 1, 'ab'), kept('h2 99', 2, 'b')],
+      [compact('h1 3 9', 1, 2), kept('h1 4', 1, 'ab')],
+      [compact('h1 3', 1, LOST), kept('h1 99', 1, 'ab')],
+      [put('h2 1', 'x', 1), compact('h1 3', 1, 2), kept('h1 99', 1, 'xb')],
+      [quorum('h2 1 9', 'x', 1), compact('h1 3', 1, 2), kept('h1 99', 1, 'xb')],
+    ],
+    bad: [
+      [compact('h1 3', 1, 2), kept('h1 4', 1, 'ab')],
+      [compact('h1 3', 1, 2), kept('h2 99', 1, 'ab')],
+      [put('h1 3', 'c', 3, { keep: 2 }), kept('h1 4', 1, 'abc')],
+      [kept('h2 4', 2, 'b'), kept('h2 5', 1, 'ab')],
+    ],
+  },
+  'watch-lagged': {
+    good: [
+      [keptEvent(1), keptEvent(2), keptEvent(1), keptEvent(3)],
+      [keptEvent(4, true), keptEvent(5), keptEvent(9, true)],
+    ],
+    bad: [[keptEvent(2)], [keptEvent(1), keptEvent(3)], [keptEvent(3, true), keptEvent(5)]],
+  },
+  'lock-exclusive': {
+    given: [acquire('h1 10', 'a', 2)],
+    good: [
+      [acquire('h2 11 15', 'b', 4)],
+      [release('h1 11 20', 'a'), acquire('h2 12', 'b', 4)],
+      [renew('h1 14', LOST), acquire('h2 15', 'b', 4), renew('h1 16', GONE)],
+      // A slow response to an earlier owner, whose time has passed.
+      [acquire('h2 1 12', 'b', 1)],
+      [held('1 10', 1), held('15 20', 4)],
+    ],
+    bad: [
+      [acquire('h2 14', 'b', 4)],
+      [release('h1 11', 'b'), acquire('h2 12', 'c', 4)],
+      [renew('h1 14', 2), acquire('h2 18', 'b', 4)],
+      [acquire('h2 11 16', 'b', 4, 4_000), acquire('h3 19', 'c', 6)],
+      [renew('h1 14', GONE)],
+      [held('1 11', 1)],
+      [held('14 14', 4)],
+    ],
+  },
+  'token-monotonic': {
+    given: [acquire('h1 10', 'a', 2)],
+    good: [
+      [acquire('h2 11', 'a', 2), renew('h1 12', 2), acquire('h2 20', 'b', 5), held('30 31', 7)],
+      [acquire('h2 1 12', 'b', 1)],
+      [held('12 12', 1)],
+    ],
+    bad: [
+      [acquire('h2 20', 'b', 1)],
+      [acquire('h2 20 30', 'b', 1)],
+      [acquire('h2 9 20', 'b', 1, 10_000)],
+      [acquire('h2 20', 'b', 2)],
+      [held('20 21', 1)],
+      [held('20 21', 3), held('30 31', 3)],
+      [renew('h1 12', 3)],
+    ],
+  },
+  'ttl-respected': {
+    given: [beat('h1 10', 3)],
+    good: [[gone('h2 14 15', 4)], [gone('h2 10', 2)], [gone('h2 12', 2, { isEvent: true })]],
+    bad: [
+      [gone('h2 14', 4)],
+      [gone('h2 12', 2)],
+      [gone('h2 14', 4, { isEvent: true })],
+      [beat('h1 14 30', 4), gone('h2 18', 5)],
+    ],
+  },
+  'takeover-timely': {
+    given: [leader('h2 1', 'h1', 1)],
+    good: [
+      [takeover('h2 20 27')],
+      [fault('kill', '21 40', 'h1'), takeover('h2 20 30')],
+      [fault('pause', '21 40', 'h2'), takeover('h2 20 40')],
+      [fault('kill', '10 16', 'h1'), fault('partition', '21 40', 'h3'), takeover('h2 20 40')],
+      [fault('kill', '21 40', 'h3'), voters(19, 'h2', 'h3'), takeover('h2 20 40')],
+      [slowdown('21 40', 'h3'), takeover('h2 20 40')],
+    ],
+    bad: [
+      [takeover('h2 20 27.1')],
+      [fault('kill', '21 40', 'h3'), takeover('h2 20 28')],
+      [fault('kill', '21 40', 'h1'), takeover('h2 20 30.1')],
+      [fault('clock', '21 40', 'h2'), takeover('h2 20 28')],
+      [fault('kill', '1 14', 'h1', 'h2'), fault('kill', '31 40', 'h1', 'h2'), takeover('h2 20 40')],
+    ],
   },
   'signature-valid': { good: [[sign('h1 1', 'x')]], bad: [[sign('h1 1', 'x', false)]] },
   'signature-stable': {

@@ -15,6 +15,8 @@ import { crashUnderWriters, preparePauseProbe } from './work/files.ts';
 import { flood } from './work/library.ts';
 
 const START_MS = 60_000;
+/** Longer than the minute for which hosts can still serve a version that they have dropped. */
+const ABSENCE_MS = 70_000;
 /** The faults that make a host unavailable to all others. */
 const OUTAGES = ['kill', 'pause', 'partition'];
 const CLOCK_JUMPS_MS = [5_000, 20_000, 300_000, 7_200_000];
@@ -52,11 +54,11 @@ async function restart(round: Round, host: Host, build: Build = host.build): Pro
   await start(round, host);
 }
 
-const kill = ({ round, random }: Scene, hosts: readonly Host[]): Plan => ({
+const kill = ({ round, random }: Scene, hosts: readonly Host[], leastMs = 0): Plan => ({
   hosts,
   async inject() {
     await Promise.all(hosts.map((host) => host.stop('SIGKILL')));
-    await sleep(random.between(0, 4_000));
+    await sleep(leastMs + random.between(0, 4_000));
     await Promise.all(hosts.map((host) => start(round, host)));
   },
 });
@@ -152,6 +154,7 @@ export function withoutNamespaces(faults: readonly string[]): string[] {
 
 export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Plan>>> = {
   kill: (scene) => kill(scene, scene.random.chance(0.2) ? scene.round.hosts : scene.minority),
+  absence: (scene) => kill(scene, scene.minority, ABSENCE_MS),
   burst: (scene) => burst(scene, false),
   'lossy-burst': (scene) => burst(scene, true),
   restart: ({ round, victim }) => ({ hosts: [victim], inject: () => restart(round, victim) }),

@@ -27,6 +27,14 @@ export interface WriteRequest {
   readonly ifVersion?: number;
   /** Absent for a default write, which needs a quorum. */
   readonly ack?: 'local' | 'one';
+  /** The number of versions that the address keeps. */
+  readonly keep?: number;
+}
+
+/** A lock or a value with a TTL. */
+export interface Lease {
+  readonly address: string;
+  readonly ttlMs: number;
 }
 
 export interface Session {
@@ -38,7 +46,7 @@ export interface Session {
 }
 
 type StoredKind =
-  'file' | 'large file' | 'purge' | 'key' | 'signature' | 'certificate' | 'revocation';
+  'file' | 'large file' | 'history' | 'purge' | 'key' | 'signature' | 'certificate' | 'revocation';
 
 /** The input of each kind of operation, and its output on success. Observations have no output. */
 interface Kinds {
@@ -58,6 +66,24 @@ interface Kinds {
     { address: string; event: string; version: number; value: Value; writeId?: string | undefined },
   ];
   'watch-end': [{ connections: number }];
+  compact: [{ address: string; keep: number }, { first: number }];
+  /** A host's own copy of a history that is compacted, including its conflicting versions. */
+  'kept-history': [
+    { address: string; isFinal?: true },
+    { versions: readonly Pick<Version, 'version' | 'value'>[] },
+  ];
+  /** An event of the one watcher of a linear history that is compacted. */
+  'kept-event': [{ address: string; version: number; lagged: boolean }];
+  acquire: [Lease & { owner: string }, { token: number; waitedMs: number }];
+  renew: [Lease & { owner: string; token: number }, { token: number; waitedMs: number }];
+  release: [{ address: string; owner: string }, object];
+  /** It lasts from the return of the library's `lock` until the signal was last seen not to abort. */
+  'library-lock': [{ address: string; token: number }];
+  'ttl-write': [Lease, { version: number }];
+  /** A consistent read, or the event of an expiry. */
+  'ttl-read': [{ address: string; isEvent?: true }, { version: number; exists: boolean }];
+  /** It lasts from an owner's death until another client has the lock, or finds the value gone. */
+  takeover: [Lease & { of: 'lock' | 'library lock' | 'value' }, object];
   encrypt: [{ address: string; value: string; reader: string }, object];
   decrypt: [{ address: string }, { value: string }];
   sign: [{ key: string; message: string }, { signature: string; isValid: boolean }];

@@ -54,9 +54,9 @@ interface ClusterKind {
 }
 
 /** These get a quorum's acknowledgment for every write, so they survive the loss of a host. */
-const QUORUM_WORK = ['conditional', 'quorum', 'stored'];
+const QUORUM_WORK = ['conditional', 'quorum', 'stored', 'expiring', 'locks'];
 /** The other workloads need the same hosts for a whole round. */
-const FILE_WORK = [...QUORUM_WORK, 'offline', 'mixed', 'conflicts', 'purges'];
+const FILE_WORK = [...QUORUM_WORK, 'offline', 'mixed', 'conflicts', 'purges', 'compaction'];
 
 const CLUSTERS: Readonly<Record<string, ClusterKind>> = {
   three: { size: 3 },

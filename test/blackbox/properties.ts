@@ -4,6 +4,8 @@ import * as availability from './checks/availability.ts';
 import * as channels from './checks/channels.ts';
 import type { Check, Contradiction } from './checks/check.ts';
 import * as cluster from './checks/cluster.ts';
+import * as compaction from './checks/compaction.ts';
+import * as leases from './checks/leases.ts';
 import * as reads from './checks/reads.ts';
 import * as registers from './checks/registers.ts';
 import * as signatures from './checks/signatures.ts';
@@ -43,6 +45,13 @@ export const PROPERTIES: Readonly<Record<string, Property>> = {
   'watch-complete': { check: watches.watchComplete, invariants: [] },
   'watch-once': { check: watches.watchOnce, invariants: ['A9'] },
   'watch-order': { check: watches.watchOrder, invariants: ['A2'] },
+  'kept-durable': { check: compaction.keptDurable, invariants: [] },
+  'dropped-final': { check: compaction.droppedFinal, invariants: [] },
+  'watch-lagged': { check: compaction.watchLagged, invariants: [] },
+  'lock-exclusive': { check: leases.lockExclusive, invariants: [] },
+  'token-monotonic': { check: leases.tokenMonotonic, invariants: [] },
+  'ttl-respected': { check: leases.ttlRespected, invariants: [] },
+  'takeover-timely': { check: leases.takeoverTimely, invariants: [] },
   'signature-valid': { check: signatures.signatureValid, invariants: ['S2', 'A6'] },
   'signature-stable': { check: signatures.signatureStable, invariants: ['S6'] },
   'signatures-converge': { check: signatures.signaturesConverge, invariants: ['S6'] },

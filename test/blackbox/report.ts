@@ -1,4 +1,5 @@
 /** Counts operations, and formats counts and violations. */
+import { dueTakeovers } from './checks/leases.ts';
 import { all, type History, type Operation } from './history.ts';
 import type { Violation } from './properties.ts';
 
@@ -36,6 +37,8 @@ export function formatViolations(history: History, violations: readonly Violatio
 function labelOf(op: Operation): string {
   if ('what' in op.input) return `earlier ${op.input.what}`;
   if ('address' in op.input && op.input.address.startsWith('stored/')) return `${op.kind} stored`;
+  if ('address' in op.input && op.kind === 'write' && op.input.address.startsWith('kept/'))
+    return 'ack' in op.input ? 'write kept offline' : 'write kept';
   if (op.kind === 'write') {
     const { value, ifVersion, ack } = (op as Operation<'write'>).input;
     const mode = ifVersion !== undefined ? 'conditional' : ack ? 'offline' : 'quorum';
@@ -43,6 +46,9 @@ function labelOf(op: Operation): string {
   }
   const { input } = op;
   if ('isHostPaused' in input) return 'read paused';
+  if ('of' in input) return `takeover ${input.of}`;
+  if ('isEvent' in input) return 'ttl-event';
+  if ('lagged' in input && input.lagged) return 'kept-event lagged';
   if ('isListing' in input) return 'read listing';
   if ('consistent' in input) return input.consistent ? 'read consistent' : 'read stale';
   if ('call' in input) return `library ${input.call}`;
@@ -56,6 +62,8 @@ export class Counts {
   slowestRecoverySeconds = 0;
   /** The time for the initial data, for the changes of hosts, and for reading all data back. */
   readonly seconds = { fill: 0, changes: 0, verify: 0 };
+  /** The takeovers that had a time limit, and the longest time that one took beyond its TTL. */
+  readonly takeovers = { timed: 0, duringFaults: 0, slowestMs: 0 };
   readonly operations: Record<string, Record<Operation['result'], number>> = {};
   readonly faults: Record<string, number> = {};
   readonly violations: Record<string, number> = {};
@@ -69,6 +77,13 @@ export class Counts {
     }
     for (const { input } of all(history, 'fault'))
       this.faults[input.fault] = (this.faults[input.fault] ?? 0) + 1;
+    for (const { op, faults } of dueTakeovers(history)) {
+      const { takeovers } = this;
+      takeovers.timed++;
+      if (faults.length > 0) takeovers.duringFaults++;
+      const lateMs = Math.round(op.end - op.begin - op.input.ttlMs);
+      takeovers.slowestMs = Math.max(takeovers.slowestMs, lateMs);
+    }
     for (const { property } of violations)
       this.violations[property] = (this.violations[property] ?? 0) + 1;
   }
@@ -93,6 +108,7 @@ export class Counts {
         .sort(),
       `rounds: ${this.rounds}; slowest recovery: ${this.slowestRecoverySeconds} s`,
       `seconds: ${list(this.seconds)}`,
+      `takeovers: ${list(this.takeovers)}`,
       `faults: ${list(this.faults)}`,
       `violations: ${list(this.violations)}`,
     ].join('\n');

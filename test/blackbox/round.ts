@@ -68,12 +68,20 @@ export class Round {
     return this.random.pick(responsive.length > 0 ? responsive : candidates);
   }
 
+  get haveFaultsEnded(): boolean {
+    return this.#deadline !== Infinity;
+  }
+
   /** Starts an action at random intervals with the given mean, until the faults end. */
-  async every(meanMs: number, action: () => Promise<unknown>): Promise<void> {
+  async every(
+    meanMs: number,
+    action: () => Promise<unknown>,
+    maxPending = MAX_PENDING,
+  ): Promise<void> {
     const pending = new Set<Promise<unknown>>();
-    while (this.#deadline === Infinity) {
+    while (!this.haveFaultsEnded) {
       // Backpressure. Without it, a slow machine would test little but load shedding.
-      const hasRoom = pending.size < MAX_PENDING && this.hosts.some((host) => !host.isBacklogged);
+      const hasRoom = pending.size < maxPending && this.hosts.some((host) => !host.isBacklogged);
       if (hasRoom && !this.#areClientsHeld) {
         const task: Promise<unknown> = action().then(() => pending.delete(task));
         pending.add(task);

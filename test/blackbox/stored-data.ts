@@ -108,18 +108,18 @@ export class StoredData {
   readonly registers: (readonly Operation<'write'>[])[] = [];
   /** The names of the keys, once the cluster is large enough to have them. */
   readonly keys: string[] = [];
+  readonly size: FillSize;
   readonly #cluster: Cluster;
-  readonly #size: FillSize;
   readonly #items: Item[] = [];
   #turn = 0;
 
   constructor(cluster: Cluster, size: FillSize) {
     this.#cluster = cluster;
-    this.#size = size;
+    this.size = size;
   }
 
   async addFiles(): Promise<void> {
-    const { files, largeFiles, largeFileBytes } = this.#size;
+    const { files, largeFiles, largeFileBytes } = this.size;
     await inParallel(range(files / 200), SMALL_REQUESTS, (i) => this.#addPurge(i));
     await inParallel(range(largeFiles), LARGE_REQUESTS, (i) =>
       this.#addFile('large file', `stored/large-${i}`, largeFileBytes),
@@ -133,7 +133,7 @@ export class StoredData {
 
   /** Adds a fifth as many files as at the start. At 30 kB, their content arrives after their versions. */
   async addBacklog(directory: string): Promise<void> {
-    await inParallel(range(this.#size.files / 5), SMALL_REQUESTS, (i) =>
+    await inParallel(range(this.size.files / 5), SMALL_REQUESTS, (i) =>
       this.#addFile('file', `stored/${directory}/${i}`, 30_000),
     );
   }
@@ -255,7 +255,7 @@ export class StoredData {
       this.#holder.post('/v1/keys', { name: KEY, suite: 'ed25519', ...shape }),
     );
     const pem = await exportKey(this.#holder, KEY);
-    await inParallel(range(this.#size.files / 20), 4, async (i) => {
+    await inParallel(range(this.size.files / 20), 4, async (i) => {
       const request = { key: KEY, message: `stored-${i}` };
       const { signature, address } = await insist(`the signature of ${request.message}`, () =>
         requestSignature(this.#holder, request),
@@ -297,7 +297,7 @@ export class StoredData {
         san: ['web.lab'],
       });
     const revoked: string[] = [];
-    for (const i of range(1 + this.#size.files / 200)) {
+    for (const i of range(1 + this.size.files / 200)) {
       const { serial } = await insist('a certificate', issue);
       if (i % 2 === 1) revoked.push(serial);
       this.#items.push({

@@ -1,9 +1,11 @@
 import { CALLS } from './harness/application.ts';
 import type { Workload } from './round.ts';
 import { channels } from './work/channels.ts';
+import { compaction } from './work/compaction.ts';
 import { encryption } from './work/encryption.ts';
 import * as files from './work/files.ts';
 import { leader } from './work/leader.ts';
+import { expiring, libraryLocks, locks } from './work/leases.ts';
 import { library } from './work/library.ts';
 import { members } from './work/members.ts';
 import { keys, signatures } from './work/signatures.ts';
@@ -29,6 +31,10 @@ export const WORKLOADS: Readonly<Record<string, Entry>> = {
   mixed: { prepare: files.mixed, needs: ['write conditional', ...READS] },
   conflicts: { prepare: files.conflicts, needs: ['write offline', 'final-file'] },
   purges: { prepare: files.purges, needs: ['purge', 'final-content'] },
+  compaction: { prepare: compaction, needs: ['compact', 'kept-history', 'kept-event'] },
+  expiring: { prepare: expiring, needs: ['ttl-write', 'ttl-read', 'takeover value'] },
+  locks: { prepare: locks, needs: ['acquire', 'takeover lock'] },
+  'library-locks': { prepare: libraryLocks, needs: ['library-lock', 'takeover library lock'] },
   encryption: { prepare: encryption, needs: ['encrypt', 'decrypt'] },
   signatures: { prepare: signatures, needs: ['sign', 'final-signature', 'sessions'] },
   keys: { prepare: keys, needs: ['create-key'] },

@@ -3,6 +3,8 @@ import { runChecker } from '../support/blackbox.ts';
 import { oldReleaseMissing } from '../support/old-release.ts';
 
 const timeout = 25 * 60_000;
+/** For clusters that share the machine. */
+const UNTIMED = ['--ignore', 'takeover-timely'];
 
 // The groups run one after the other. The checker expects answers within the manual's deadlines, and
 // with four clusters on two cores, a flood in one of them leaves the others too little CPU time.
@@ -14,7 +16,7 @@ describe.for(['three five', 'hardened upgrade'])('with the same hosts: %s', (clu
       const missing = cluster === 'upgrade' ? oldReleaseMissing() : undefined;
       if (missing) skip(missing);
       const options = ['--cluster', cluster, '--minutes', '6', '--fill', '400'];
-      expect(await runChecker(signal, ...options)).toBe(0);
+      expect(await runChecker(signal, ...options, ...UNTIMED)).toBe(0);
     },
   );
 });
@@ -24,7 +26,16 @@ describe('while its hosts change', () => {
     "the cluster '%s' keeps its data and the manual's promises",
     { timeout },
     async (options, { expect, signal }) => {
-      expect(await runChecker(signal, '--cluster', ...options.split(' '))).toBe(0);
+      expect(await runChecker(signal, '--cluster', ...options.split(' '), ...UNTIMED)).toBe(0);
     },
   );
+});
+
+it('locks, TTLs and compaction keep their promises in time', { timeout }, async ({
+  expect,
+  signal,
+}) => {
+  const work = 'locks,library-locks,expiring,compaction,leader,members';
+  const options = `--work ${work} --faults kill,absence,pause,partition,clock --minutes 6`;
+  expect(await runChecker(signal, ...options.split(' '))).toBe(0);
 });

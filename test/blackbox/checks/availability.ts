@@ -14,7 +14,10 @@ const NEEDS_VOTERS = new Set(['put-conditional', 'get-consistent']);
  * The sets of voters that hosts reported during a call, and the last one before it. Reports can be
  * seconds apart, so this adds the sets that result from a successful demotion in the same period.
  */
-function votersDuring(history: History, call: Operation): (readonly string[])[] {
+export function votersDuring(
+  history: History,
+  call: Pick<Operation, 'begin' | 'end'>,
+): (readonly string[])[] {
   const reports = successes(history, 'voters').toSorted((a, b) => a.end - b.end);
   const since = reports.findLast(({ end }) => end <= call.begin)?.end ?? call.begin;
   const isInPeriod = ({ begin, end }: Operation): boolean => end >= since && begin < call.end;

@@ -34,6 +34,24 @@ export interface LoadResult {
 
 const LOGIN_FILE = 'application.login';
 
+/** Starts a program of this folder. Its arguments are the library's file and a login file. */
+export function spawnWithLibrary(laptop: Host, file: string): ChildProcess {
+  const [program, ...args] = [
+    ...laptop.place.prefix,
+    process.execPath,
+    join(import.meta.dirname, file),
+    join(laptop.build.program, '../../dist/client/node.js'),
+    join(laptop.home, LOGIN_FILE),
+  ];
+  const child = spawn(program!, args, {
+    env: { PATH: process.env.PATH, HOME: laptop.home },
+    stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+  });
+  return child.on('exit', (code, signal) => {
+    if (!child.killed) throw new Error(`${file} exited with ${code ?? signal}`);
+  });
+}
+
 export class Application {
   readonly #child: ChildProcess;
   readonly #pending = new Map<number, (result: LoadResult) => void>();
@@ -56,20 +74,7 @@ export class Application {
 
   /** Starts a process with one client, which ends with this process at the latest. */
   static async start(laptop: Host): Promise<Application> {
-    const [program, ...args] = [
-      ...laptop.place.prefix,
-      process.execPath,
-      join(import.meta.dirname, 'application-process.ts'),
-      join(laptop.build.program, '../../dist/client/node.js'),
-      join(laptop.home, LOGIN_FILE),
-    ];
-    const child = spawn(program!, args, {
-      env: { PATH: process.env.PATH, HOME: laptop.home },
-      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-    });
-    child.on('exit', (code, signal) => {
-      if (!child.killed) throw new Error(`the application exited with ${code ?? signal}`);
-    });
+    const child = spawnWithLibrary(laptop, 'application-process.ts');
     await new Promise((ready) => child.once('message', ready));
     const application = new Application(child);
     child.on('message', ({ id, ...result }: LoadResult & { id: number }) => {

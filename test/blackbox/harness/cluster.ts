@@ -102,12 +102,16 @@ export class Cluster {
     return this.#laptop;
   }
 
-  /** Starts an application on the laptop. The first call creates its user and its keys. */
-  async startApplication(): Promise<Application> {
+  /** Returns the laptop, once it has the login of an application. The first call creates that user. */
+  async applicationHost(): Promise<Host> {
     const laptop = await this.laptop();
     this.#registration ??= Application.register(laptop);
     await this.#registration;
-    return Application.start(laptop);
+    return laptop;
+  }
+
+  async startApplication(): Promise<Application> {
+    return Application.start(await this.applicationHost());
   }
 
   /** Invites a host and starts its daemon, which then asks for admission. */

@@ -69,6 +69,9 @@ export function write(
             headers,
             body: { ...fields, bytes: value, encoding: 'utf8' },
           });
+    // The version that this write may have created is dropped.
+    if (outcome.result === 'failed' && outcome.details?.dropped)
+      return { ...outcome, result: 'unknown' };
     return mapOutput(busyAsRefusal(outcome), ({ version, ack }) => ({ version, ack }));
   });
 }

@@ -1,10 +1,9 @@
 /** Calls through the client library, which chooses the hosts and retries by itself. */
 import { type Application, CALLS, type Call } from '../harness/application.ts';
-import type { Roster } from '../harness/cluster.ts';
-import type { Host } from '../harness/host.ts';
 import { failuresOf } from '../harness/load.ts';
-import { mapOutput, must, type Outcome, ok } from '../history.ts';
+import { must, type Outcome, ok } from '../history.ts';
 import type { Round, Workload } from '../round.ts';
+import { recordVoters } from './members.ts';
 
 const TIMEOUT_MS = 10_000;
 const FLOOD_CALLS = 2_000;
@@ -35,15 +34,9 @@ export const library: Workload = async (cluster) => {
       });
     }
     // The voters determine which calls must succeed while a host is slow.
-    const recordVoters = (host: Host) =>
-      round.recorder.record('voters', host.name, {}, async () =>
-        mapOutput(await host.get<Roster>('/v1/roster'), ({ members }) => ({
-          voters: members.filter(({ voter }) => voter).map(({ peerId }) => cluster.nameOf(peerId)),
-        })),
-      );
     await Promise.all([
       round.every(1_000, callEach),
-      ...round.hosts.map((host) => round.every(1_500, () => recordVoters(host))),
+      ...round.hosts.map((host) => round.every(1_500, () => recordVoters(round, host))),
     ]);
 
     return async () => {

@@ -35,6 +35,13 @@ export async function requestChange(
   return false;
 }
 
+export const recordVoters = ({ recorder, cluster }: Round, host: Host): Promise<unknown> =>
+  recorder.record('voters', host.name, {}, async () =>
+    mapOutput(await host.get<Roster>('/v1/roster'), ({ members }) => ({
+      voters: members.filter(({ voter }) => voter).map(({ peerId }) => cluster.nameOf(peerId)),
+    })),
+  );
+
 async function recordRoster(round: Round, host: Host): Promise<boolean> {
   type Entry = { epoch: number; hash: string; change: string; hosts: { peerId: string }[] };
   const entries: Input<'roster'>['entries'][number][] = [];
