@@ -31,18 +31,21 @@ interface EtcdStatus {
   readonly self: string;
 }
 
+/** Command-line options of etcd, without their dashes. */
+type Flags = Readonly<Record<string, string>>;
+
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 class EtcdNode {
   readonly name: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  readonly #home: string;
+  readonly dataDir: string;
   #child: ChildProcess | undefined;
 
   constructor(name: string, home: string, clientPort: number, peerPort: number) {
     this.name = name;
-    this.#home = home;
+    this.dataDir = join(home, name);
     this.clientPort = clientPort;
     this.peerPort = peerPort;
   }
@@ -57,11 +60,15 @@ class EtcdNode {
     return pid;
   }
 
-  start(timing: EtcdTiming, initial: string): void {
+  get running(): boolean {
+    return this.#child?.exitCode === null && this.#child.signalCode === null;
+  }
+
+  start(timing: EtcdTiming, initial: string, more: Flags): void {
     const client = `http://127.0.0.1:${this.clientPort}`;
     const flags = {
       name: this.name,
-      'data-dir': join(this.#home, this.name),
+      'data-dir': this.dataDir,
       'listen-client-urls': client,
       'advertise-client-urls': client,
       'listen-peer-urls': this.peerUrl,
@@ -71,6 +78,7 @@ class EtcdNode {
       'heartbeat-interval': String(timing.heartbeatMs),
       'election-timeout': String(timing.electionMs),
       'log-level': 'error',
+      ...more,
     };
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
     const child = spawn('etcd', args, { stdio: 'ignore' });
@@ -136,6 +144,11 @@ class EtcdNode {
     return kvs?.[0]?.value;
   }
 
+  /** @throws for an error status. */
+  post<T>(path: string, json: unknown): Promise<T> {
+    return bodyOf(this.#address, path, json);
+  }
+
   get #address(): ServerAddress {
     return { host: '127.0.0.1', port: this.clientPort };
   }
@@ -159,10 +172,12 @@ const GIVE_UP_MS = 30_000;
 export class EtcdCluster {
   readonly #home = mkdtempSync(join(tmpdir(), 'etcd-bench-'));
   readonly #timing: EtcdTiming;
+  readonly #flags: Flags;
   #nodes: readonly EtcdNode[] = [];
 
-  constructor(timing: EtcdTiming) {
+  constructor(timing: EtcdTiming, flags: Flags = {}) {
     this.#timing = timing;
+    this.#flags = flags;
   }
 
   get nodes(): readonly EtcdNode[] {
@@ -185,8 +200,34 @@ export class EtcdCluster {
     await this.settled();
   }
 
-  #run(node: EtcdNode): void {
-    node.start(this.#timing, this.#nodes.map((n) => `${n.name}=${n.peerUrl}`).join(','));
+  #run(node: EtcdNode, flags: Flags = {}): void {
+    const initial = this.#nodes.map((n) => `${n.name}=${n.peerUrl}`).join(',');
+    node.start(this.#timing, initial, { ...this.#flags, ...flags });
+  }
+
+  restart(node: EtcdNode): void {
+    this.#run(node);
+  }
+
+  /** Starts a further member. etcd refuses that until all have been connected for 5 seconds. */
+  async add(): Promise<{ node: EtcdNode; remove(): Promise<void> }> {
+    const port = await freePort();
+    const node = new EtcdNode(`e${port}`, this.#home, port, await freePort());
+    const change = <T>(action: string, json: object) =>
+      until(`etcd can ${action} a member`, () =>
+        this.node(0).post<T>(`/v3/cluster/member/${action}`, json),
+      );
+    const { member } = await change<{ member: { ID: string } }>('add', {
+      peerURLs: [node.peerUrl],
+    });
+    this.#nodes = [...this.#nodes, node];
+    this.#run(node, { 'initial-cluster-state': 'existing' });
+    const remove = async (): Promise<void> => {
+      await change('remove', { ID: member.ID });
+      await node.signal('SIGKILL');
+      this.#nodes = this.#nodes.filter((other) => other !== node);
+    };
+    return { node, remove };
   }
 
   /**
