@@ -54,7 +54,7 @@ export interface SetupServices {
 }
 
 /** The options of a write or a deletion. */
-export interface WriteRequest {
+export interface WriteRequest extends Pick<SearchOptions, 'isVisible'> {
   /** Compare-and-swap: the write fails unless this is the latest version. */
   readonly ifVersion?: number;
   /**

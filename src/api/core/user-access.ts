@@ -88,6 +88,12 @@ export function fileFilter(grant: Grant): ((address: Address) => boolean) | unde
   return login && ((address) => coversPath(login, 'read', address));
 }
 
+/** Like {@link fileFilter}, for the error of a write. A writer may be allowed to read nothing. */
+export const writerFilter = (grant: Grant): ((address: Address) => boolean) | undefined =>
+  typeof grant === 'string' || allows(grant, 'read')
+    ? undefined
+    : (fileFilter(grant) ?? (() => false));
+
 /**
  * An address follows from its message, so a user with `allow` rules could otherwise fetch another
  * user's signature of a message that those rules forbid.

@@ -5,10 +5,12 @@
 import { z } from 'zod';
 import { loginNameOf } from '../../access/types.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { type Lease, Locks } from '../../node/records/locks.ts';
 import * as s from '../../schemas/schemas.ts';
 import type { NodeContext } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
+import { writerFilter } from '../core/user-access.ts';
 
 const MAX_WAIT_MS = 30_000;
 
@@ -31,9 +33,9 @@ const lease = z.strictObject({
 const locksOf = ({ node: { records }, addresses, clock }: NodeContext): Locks =>
   new Locks({ addresses, clock, versions: records.versions, store: records.files.store });
 
-function withUser<Body>({ body, caller }: Call<unknown, Body>) {
+function withUser<Body>({ body, caller, grant }: Call<unknown, Body>) {
   const by = loginNameOf(caller);
-  return { ...body, ...(by !== undefined && { by }) };
+  return { ...body, isVisible: writerFilter(grant), ...(by !== undefined && { by }) };
 }
 
 const common = {
@@ -57,10 +59,7 @@ const acquireLock = operation({
   isWaiting: true,
   audit: { action: 'lock.acquire', describe: (_call, result) => withToken(result) },
   body: named.extend({
-    ttlMs: z
-      .int()
-      .min(1_000)
-      .max(30 * 86_400_000),
+    ttlMs: z.int().min(LIMITS.minTtlMs).max(LIMITS.maxTtlMs),
     waitMs: z.int().min(0).max(MAX_WAIT_MS).default(0),
   }),
   response: lease,

@@ -23,7 +23,13 @@ import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 import { MAX_CURSOR_LENGTH } from '../../ucxl/versions/queries/watch-cursor.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
-import { checkReadable, fileFilter, NAMED_FILE, NAMED_RECORD } from '../core/user-access.ts';
+import {
+  checkReadable,
+  fileFilter,
+  NAMED_FILE,
+  NAMED_RECORD,
+  writerFilter,
+} from '../core/user-access.ts';
 
 /** The largest version number that an address can hold. */
 const MAX_VERSION = 999_999_999_999_999;
@@ -159,7 +165,9 @@ function writeOptions(
   const keep = body.keep ?? query.keep;
   const ttlMs = body.ttlMs ?? query.ttlMs;
   const by = loginNameOf(caller);
+  const isVisible = writerFilter(grant);
   return {
+    ...(isVisible && { isVisible }),
     ...(keep === undefined ? {} : { keep, mayDrop: mayDrop(grant) }),
     ...(ttlMs === undefined ? {} : { ttlMs }),
     ...(by === undefined ? {} : { by }),

@@ -37,6 +37,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['edit'], async () => (await import('./content/edit.ts')).addEditing],
   [['put'], async () => (await import('./content/put.ts')).addPut],
   [['history'], async () => (await import('./content/versions.ts')).addVersions],
+  [['compact'], async () => (await import('./content/compact.ts')).addCompact],
   [['lock'], async () => (await import('./lock.ts')).addLock],
   [['diff'], async () => (await import('./content/diff.ts')).addDiff],
   [

@@ -102,7 +102,7 @@ class LockedRun {
     const client = signal === undefined ? this.#client : this.#client.until(signal);
     const sentAt = uptimeMs();
     const input = { body, timeoutMs: Math.ceil(hostMs) };
-    const result = await client.invoke(`POST /v1/locks/${action}`, input);
+    const result = await client.invoke(`POST /v1/locks/${action}`, input as never);
     // A late renewal must not cancel the SIGKILL of a program that has already got SIGTERM.
     if (!('waitedMs' in result) || (action === 'renew' && this.#isLate)) return result;
     const since = Math.min(sentAt + result.waitedMs, uptimeMs());

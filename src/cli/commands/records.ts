@@ -37,6 +37,7 @@ import {
 import {
   ACK,
   IF_VERSION,
+  lifetimeRows,
   REQUEST,
   removeVersion,
   versionRows,
@@ -69,6 +70,7 @@ const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
     ['type', r.type],
     ...(r.readers === undefined ? [] : [['readers', r.readers.map(nameOf).join(', ')] as const]),
     ['size', r.size],
+    ...lifetimeRows(r),
     ['author', r.writer === null ? 'unknown' : userVia(r.by, nameOf(r.writer))],
     ['time', r.time ?? 'unknown'],
     ['source', r.source],

@@ -404,10 +404,15 @@ export class ControlClient implements HostClient {
   /**
    * Streams new versions of the matching addresses, and resumes like `events`.
    * @param from the cursor to start at.
+   * @param values whether the events include small contents.
    * @throws the same errors as `events`, INVALID_ADDRESS or BAD_REQUEST.
    */
-  async *watch(address: string, from?: string): AsyncGenerator<WatchedVersion, void, undefined> {
-    const path = `/v1/records/watch${queryText({ address })}`;
+  async *watch(
+    address: string,
+    from?: string,
+    values?: boolean,
+  ): AsyncGenerator<WatchedVersion, void, undefined> {
+    const path = `/v1/records/watch${queryText({ address, values: values ? 'true' : undefined })}`;
     // The initial listing does not advance the cursor, so it starts over after a reconnection.
     const listed = new Set<string>();
     // After a failover, the next host repeats the versions since the watch began.

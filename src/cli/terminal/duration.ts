@@ -3,6 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { parseDuration } from '../../base/setting-values.ts';
 
 /**
@@ -23,7 +24,7 @@ export function durationMs(option: string, text: string): number {
  */
 export function ttlOption(text: string): number {
   const ms = durationMs('--ttl', text);
-  if (ms >= 1_000 && ms <= 30 * 86_400_000) return ms;
+  if (ms >= LIMITS.minTtlMs && ms <= LIMITS.maxTtlMs) return ms;
   throw new BzzzError('BAD_USAGE', `--ttl ${text} is out of range`, {
     hint: 'specify a duration between 1s and 30d',
   });

@@ -69,13 +69,17 @@ export const JSON_OUTPUT: HelpTable = {
       [
         [
           'ls',
-          '{found:[{address, path?, version, pin|null, time, writer}], partial, unasked:[peerId]}',
+          '{found:[{address, path?, version, pin|null, time, writer}], partial, unasked:[peerId], cursor}. --values adds `size`, `type`, and up to 32 KiB the stored `bytes`.',
         ],
         [
           'diff',
           '{address, from:version|null, to:version, result:"same"|"text"|"binary"|"too-large", diff|null}',
         ],
-        ['watch', '{address, version, pin|null, kind:"put"|"conflict"|"rm", cursor}'],
+        [
+          'watch',
+          '{address, version, pin|null, kind:"put"|"conflict"|"rm", expired?, lagged?, cursor}. --values adds the same fields as for ls.',
+        ],
+        ['compact', 'For a directory, it lists the results in `compacted`.'],
         ['discover, links', 'They print one document per 1,000 results.'],
         [
           'rm',

@@ -33,6 +33,7 @@ const GROUPS = {
     'edit',
     'rm',
     'history',
+    'compact',
     'diff',
     'watch',
     'lock',

@@ -25,7 +25,7 @@ export interface LocksDeps {
   readonly clock: Clock;
 }
 
-interface LockCall extends Pick<WriteRequest, 'by'> {
+interface LockCall extends Pick<WriteRequest, 'by' | 'isVisible'> {
   readonly address: string;
   /** The caller's secret. Only its hash is stored. */
   readonly owner: string;
@@ -40,9 +40,10 @@ export interface Lease {
 }
 
 const LOCK_TYPE = 'application/vnd.bzzz.lock+json';
+const MAX_CONTENT_BYTES = 1_024;
 /** The content of a held lock. Renewals repeat it, so they share one pin. */
-const holderSchema = z.object({ ownerHash: z.string(), token: z.int(), ttlMs: z.int() });
-type Holder = z.infer<typeof holderSchema>;
+const holderSchema = z.object({ ownerHash: z.string(), token: z.int() });
+type Holder = z.infer<typeof holderSchema> & { readonly ttlMs: number };
 
 /** The latest version of a lock's address. Version 0 means that it was never written. */
 type State = { readonly version: number } & (
@@ -199,14 +200,14 @@ export class Locks {
     return holder ? { kind: 'held', version, holder } : { kind: 'file', version };
   }
 
-  async #holderOf({ at, type, size }: Version, pin: string): Promise<Holder | undefined> {
+  async #holderOf({ at, type, size, ttlMs }: Version, pin: string): Promise<Holder | undefined> {
     const { versions } = this.#deps;
-    if (type !== LOCK_TYPE || size > 1_024) return undefined;
+    if (type !== LOCK_TYPE || ttlMs === undefined || size > MAX_CONTENT_BYTES) return undefined;
     const found = (await versions.content(pin)) ?? (await versions.fetchContent(pin));
     if (typeof found === 'string') throw unreadable(at);
     try {
       const bytes = found instanceof Uint8Array ? found : found[1];
-      return holderSchema.parse(JSON.parse(new TextDecoder().decode(bytes)));
+      return { ...holderSchema.parse(JSON.parse(new TextDecoder().decode(bytes))), ttlMs };
     } catch {
       // Any writer can give a file this media type.
       return undefined;
@@ -215,16 +216,19 @@ export class Locks {
 
   async #hold(
     at: string,
-    { owner, by }: LockCall,
+    { owner, by, isVisible }: LockCall,
     { version }: State,
     { token, ttlMs }: Pick<Holder, 'token' | 'ttlMs'>,
     since: number,
   ): Promise<Lease> {
     const { addresses, clock } = this.#deps;
     const waitedMs = Math.floor(clock.now() - since);
-    const holder: Holder = { ownerHash: hashOf(at, owner), token, ttlMs };
-    const options = { ...conditionOf(version, by), type: LOCK_TYPE, ttlMs };
-    await addresses.put(at, utf8Bytes(`${JSON.stringify(holder)}\n`), options);
+    const content = utf8Bytes(`${JSON.stringify({ ownerHash: hashOf(at, owner), token })}\n`);
+    const options = { ...conditionOf(version, by), type: LOCK_TYPE, ttlMs, isVisible };
+    await addresses.put(at, content, options).catch((thrown: unknown) => {
+      // The advice for a deleted file's history names an option that a lock does not have.
+      throw version > 0 && toBzzzError(thrown).code === 'BAD_REQUEST' ? notALock(at) : thrown;
+    });
     return { address: at, token, ttlMs, waitedMs };
   }
 
@@ -240,10 +244,14 @@ const conditionOf = (ifVersion: number, by: string | undefined): WriteRequest =>
 });
 
 const notALock = (at: string): BzzzError =>
-  new BzzzError('BAD_REQUEST', `cannot lock ${at}: it holds an ordinary file`, {
-    why: 'a lock is stored at its own path, and would replace the file',
-    hint: 'choose an unused path for the lock, for example in the directory locks/',
-  });
+  new BzzzError(
+    'BAD_REQUEST',
+    `cannot lock ${at}: it holds an ordinary file, or the history of one`,
+    {
+      why: 'a lock is stored at its own path, and would replace the file',
+      hint: 'choose an unused path for the lock, for example in the directory locks/',
+    },
+  );
 
 const stillHeld = (at: string, { token }: Holder): BzzzError =>
   new BzzzError('CONFLICT', `the lock ${at} is held by another owner`, {

@@ -35,7 +35,7 @@ interface Item {
 
 export interface Batch<T extends Item> {
   readonly directory: string;
-  readonly verb: 'copied' | 'deleted';
+  readonly verb: 'copied' | 'deleted' | 'compacted';
   readonly items: readonly T[];
   /** Files that are already known to need no work. */
   readonly unchanged?: readonly Item[];

@@ -4,8 +4,10 @@
  * @module
  */
 
+import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { DiscoverResponse } from '../../../schemas/schemas.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import { hasLiteralStar, isPlainPath, patternBelow } from '../../../ucxl/file-paths.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/queries/watch.ts';
 import { BEGINNING } from '../../../ucxl/versions/queries/watch-cursor.ts';
@@ -23,8 +25,9 @@ import {
 } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.ts';
 import { commaList, parseOptionalTime } from '../../terminal/input.ts';
+import { refuseOptions } from '../../terminal/option-rules.ts';
 import { printPages } from '../../terminal/pagination.ts';
-import { table, visible } from '../../terminal/text.ts';
+import { isPlainText, table, visible } from '../../terminal/text.ts';
 import { onlyDirectory } from './directories.ts';
 import { loadEncryption, type ReadFlags, readingClient, STALE } from './read.ts';
 import { listUnderReplicated } from './under-replicated.ts';
@@ -54,6 +57,7 @@ try: run \`bzzz peers\` to see which hosts are offline
 interface DiscoverFlags extends ReadFlags {
   readonly removed?: boolean;
   readonly since?: string;
+  readonly values?: boolean;
 }
 
 /** Like `patternArgument`, but refuses a pattern such as `*.md`, which would match nothing. */
@@ -78,7 +82,7 @@ async function pageReader(
   const since = parseOptionalTime('--since', options.since) ?? '';
   const address = await searchArgument(client, pattern);
   return async (after) => {
-    const query = { address, removed, after };
+    const query = { address, removed, after, values: options.values && 'true' };
     const all = await client.invoke('GET /v1/records/discover', { query });
     context.warn(all.warnings ?? []);
     return { ...all, found: all.found.filter(({ time }) => time >= since) };
@@ -107,6 +111,7 @@ async function list(context: Context, prefix: string, options: ListFlags): Promi
     '--only-for': onlyFor,
   }).flatMap(([flag, value]) => (value === undefined ? [] : flag));
   if (report !== undefined) {
+    refuseOptions({ values: options.values }, `with ${report}`);
     const hasFilter = prefix !== '' || options.removed || options.since !== undefined;
     if (!hasFilter && !options.stale && other === undefined)
       return underReplicated
@@ -116,6 +121,7 @@ async function list(context: Context, prefix: string, options: ListFlags): Promi
       hint: `omit ${other ?? 'the directory, --removed, --since and --stale'}`,
     });
   }
+  if (context.quiet) refuseOptions({ values: options.values }, 'with --quiet');
   const client = await readingClient(context, options);
   const address = isPlainPath(prefix) ? undefined : await patternArgument(client, prefix);
   const directory = address && (await onlyDirectory(client, address));
@@ -135,11 +141,9 @@ async function list(context: Context, prefix: string, options: ListFlags): Promi
     .flatMap((one) => one.found.map(withPath))
     .sort((a, b) => ((a.path ?? a.address) < (b.path ?? b.address) ? -1 : 1));
   const partial = pages.some((one) => one.partial);
+  const { cursor, warnings } = pages[0] ?? page;
   if (context.json)
-    return context.result(
-      { found, partial, unasked: page.unasked, warnings: pages[0]?.warnings },
-      () => '',
-    );
+    return context.result({ found, partial, unasked: page.unasked, cursor, warnings }, () => '');
   if (context.quiet) context.data(found.map((one) => `${printable(one)}\n`).join(''));
   else if (found.length === 0 && prefix === '') context.inform(NO_FILES);
   else if (found.length === 0) context.io.err.write(`no files found in ${visible(prefix)}\n`);
@@ -161,9 +165,28 @@ function listText(found: readonly Listed[], nameOf: NameLookup): string {
     `${time.padEnd(TIME_WIDTH)}  ${version.padEnd('VERSION'.length)}  ${author.padEnd(width)}  ${path}\n`;
   const rows = found.map((one) => {
     const path = `${printable(one)}${one.pin === null ? '  (removed)' : ''}${one.conflicts ? '  (conflict)' : ''}`;
-    return line(one.time, `${one.version ?? ''}`, userVia(one.by, nameOf(one.writer)), path);
+    return line(
+      one.time,
+      `${one.version ?? ''}`,
+      userVia(one.by, nameOf(one.writer)),
+      path + valueText(one),
+    );
   });
   return line('TIME', 'VERSION', 'AUTHOR', 'PATH') + rows.join('');
+}
+
+/** Formats the content of a listed or watched version, if it was requested, for the end of a line. */
+function valueText({
+  pin,
+  bytes,
+  size,
+  type,
+}: Pick<Listed, 'pin' | 'bytes' | 'size' | 'type'>): string {
+  if (pin === null || size === undefined) return '';
+  if (type === ENCRYPTED_TYPE) return '  (encrypted)';
+  const text = bytes === undefined ? undefined : Buffer.from(bytes, 'hex').toString();
+  if (text === undefined || !isPlainText(text)) return `  (${counted(size, 'byte')})`;
+  return `  = ${visible(text.replace(/\n$/, ''))}`;
 }
 
 const TIME_WIDTH = '2026-01-31T08:00:00.000Z'.length;
@@ -172,14 +195,17 @@ interface WatchFlags extends ReadFlags {
   readonly from?: string;
   readonly exec?: string;
   readonly retry?: string;
+  readonly values?: boolean;
 }
 
 async function watch(
   context: Context,
   pattern: string,
   args: readonly string[],
-  { from, exec, retry, stale }: WatchFlags,
+  { from, exec, retry, stale, values }: WatchFlags,
 ): Promise<void> {
+  if (exec !== undefined) refuseOptions({ values }, 'with --exec');
+  if (context.quiet) refuseOptions({ values }, 'with --quiet');
   if (exec === undefined && (args.length > 0 || retry !== undefined || stale)) {
     throw new BzzzError(
       'BAD_USAGE',
@@ -202,7 +228,7 @@ async function watch(
     context.warnAlways(watchWarnings(address));
   }
   if (exec === undefined) {
-    for await (const one of client.watch(address, from)) {
+    for await (const one of client.watch(address, from, values)) {
       context.result(withPath(one), watchedText, () => [displayName(one.address)]);
     }
     return;
@@ -220,20 +246,20 @@ async function watch(
   }
 }
 
-const watchedText = ({ kind, version, address, pin, by }: WatchedVersion): string =>
-  table(
-    [],
-    [
-      [
-        kind.padEnd('conflict'.length),
-        `${version}`,
-        displayName(address),
-        pin ?? '',
-        by ? `by ${by}` : '',
-      ],
-    ],
-    Infinity,
-  );
+function watchedText(event: WatchedVersion): string {
+  const { kind, version, address, pin, by, expired, lagged } = event;
+  const cells = [
+    kind.padEnd('conflict'.length),
+    `${version}`,
+    displayName(address),
+    pin ?? (expired ? 'expired' : ''),
+    by ? `by ${by}` : '',
+    lagged ? '(earlier versions skipped)' : '',
+  ];
+  return `${table([], [cells], Infinity).trimEnd()}${valueText(event)}\n`;
+}
+
+const VALUES = ['--values', 'Include the content of files of up to 32 KiB'] as const;
 
 const SINCE = [
   '--since <time>',
@@ -245,8 +271,14 @@ export function addFinding(program: Command, act: Act): void {
     .command('ls')
     .alias('list')
     .description('List files')
-    .examples('bzzz ls', 'bzzz ls handbook --since 24h', 'bzzz ls --under-replicated')
+    .examples(
+      'bzzz ls',
+      'bzzz ls handbook --since 24h',
+      'bzzz ls workers --values',
+      'bzzz ls --under-replicated',
+    )
     .argument('[prefix]', 'Directory to list, including its subdirectories (default: all files)')
+    .option(...VALUES)
     .option('--removed', 'Include deleted files')
     .option(...SINCE)
     .option(...STALE)
@@ -284,8 +316,9 @@ export function addFinding(program: Command, act: Act): void {
     .argument('[args...]', 'Arguments for the --exec program')
     .option(
       '--from <cursor>',
-      'Resume after this `cursor` from the --json output; 0.0 starts with the current versions',
+      'Resume after this `cursor` from `watch --json` or `ls --json`; 0.0 starts with the current versions',
     )
+    .option(...VALUES)
     .option('--exec <program>', 'Program to run for each new version, with the content on stdin')
     .option('--retry <duration>', 'Delay before the program is retried after a failure')
     .option('--stale', "Run the --exec program with this host's copy, even without a quorum")

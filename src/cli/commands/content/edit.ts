@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
-import { isOutcomeUnknown } from '../../../client/retry-policy.ts';
+import { asConflict, isOutcomeUnknown } from '../../../client/retry-policy.ts';
 import type { HistoryEntryView, PutResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import { isPlainPath } from '../../../ucxl/file-paths.ts';
@@ -84,10 +84,11 @@ class EditSession {
       try {
         return await this.#put(page, text);
       } catch (thrown) {
-        const { code, details } = toBzzzError(thrown);
+        const error = asConflict(toBzzzError(thrown));
+        const { code, details } = error;
         const isNowEncrypted = code === 'REFUSED_BY_POLICY' && details.pin !== undefined;
         if (code !== 'CONFLICT' && !(this.#client.login && isNowEncrypted)) throw thrown;
-        const now = await this.#readChanged(page, thrown);
+        const now = await this.#readChanged(page, error);
         const theirs = { label: this.#labelOf(now.heads), text: now.text };
         const both = mergeTexts({ label: 'yours', text }, page.text, theirs);
         await this.#editor.save(both.text);
@@ -103,10 +104,11 @@ class EditSession {
   }
 
   #put({ heads }: Snapshot, text: Buffer): Promise<PutResponse> {
-    const { type } = heads.find(({ pin }) => pin !== null) ?? {};
+    const { type, ttlMs } = heads.find(({ pin }) => pin !== null) ?? {};
     const query = {
       address: this.#address,
       type: type === ENCRYPTED_TYPE ? undefined : type,
+      ttlMs,
       ...writeQuery(this.#flags),
       ifVersion: heads.length < 2 ? `${heads[0]?.version ?? 0}` : undefined,
       // The hashes tell apart concurrent versions with the same number.
@@ -146,6 +148,8 @@ class EditSession {
       }
       const done = versions.slice(0, i);
       const ancestors = graph.mergeBases(done, next);
+      if (ancestors.length === 0 && graph.isTruncated)
+        this.#context.warn(['the common ancestor was dropped, so all differences are conflicts']);
       const base =
         bases.get(listOf(ancestors)) ??
         (await this.#merge(ancestors, graph, bases).catch(emptyIfDropped)).text;
@@ -174,8 +178,8 @@ class EditSession {
     const query = { address: `${this.#address}?siblings` };
     try {
       const found = await this.#client.invoke('GET /v1/records/resolve', { query });
-      const { version, pin, type, writer, by, siblings = [] } = found;
-      return [{ version: version ?? 0, pin, type, author: writer, by }, ...siblings];
+      const { version, pin, type, ttlMs, writer, by, siblings = [] } = found;
+      return [{ version: version ?? 0, pin, type, ttlMs, author: writer, by }, ...siblings];
     } catch (thrown) {
       const { code, details } = toBzzzError(thrown);
       if (code === 'NOT_FOUND' && details.version === undefined) return [];
@@ -190,7 +194,7 @@ class EditSession {
     return this.#client.invoke('GET /v1/records/history', { query });
   }
 
-  /** Fetches the history back to a common ancestor of all heads, or to the first version. */
+  /** Fetches the history back to a common ancestor of all heads, or to the oldest kept version. */
   async #historySinceFork(heads: readonly VersionRef[]): Promise<readonly HistoryEntryView[]> {
     const lowest = Math.min(...heads.map(({ version }) => version));
     const history: HistoryEntryView[] = [];

@@ -21,7 +21,7 @@ export interface FoundVersion {
 }
 
 export const VERSION_FORMS = 'number, content hash or time';
-const HISTORY_PAGE = 1_000;
+export const HISTORY_PAGE = 1_000;
 /** `parseTime` alone would accept almost any text that contains a number. */
 const TIME = /^(?:\d{4}-\d\d-\d\d(?:[T ].+)?|(?:\d+[smhd])+)$/;
 
@@ -70,7 +70,7 @@ function parseVersion(option: string, text: string): Search {
 
 /**
  * @param option names the source of `text` in errors.
- * @throws BAD_USAGE; NOT_FOUND; TEMPORAL_OUT_OF_RANGE; CONFLICT if several versions match.
+ * @throws BAD_USAGE; NOT_FOUND; GONE if the version was dropped; TEMPORAL_OUT_OF_RANGE; CONFLICT if several versions match.
  */
 export async function findVersion(
   client: ControlClient,
@@ -88,6 +88,7 @@ export async function findVersion(
   const hint = `run \`bzzz history ${shellQuote(address)}\``;
   const limit = number === undefined && text !== 'latest' ? HISTORY_PAGE : 1;
   let before = number === undefined ? undefined : number + 1;
+  let isDropped = false;
   do {
     const query = { address, limit, before };
     const page = await client.invoke('GET /v1/records/history', { query });
@@ -99,9 +100,24 @@ export async function findVersion(
         hint: `${hint} and specify the content hash of one of them`,
       });
     }
-    before = page[0]?.version;
-  } while (number === undefined && (before ?? 0) > 1);
+    before = page[0]?.version ?? before;
+    isDropped = page.length === 0 && (before ?? 0) > 1;
+  } while (number === undefined && !isDropped && (before ?? 0) > 1);
+  const why = isDropped && number === undefined && `the versions before ${before} were dropped`;
+  // A hash that is not in the history may never have been there.
+  if (isDropped && (number !== undefined || TIME.test(text))) {
+    const which =
+      number === undefined
+        ? `the history of ${address} at ${text}`
+        : `version ${number} of ${address}`;
+    throw new BzzzError('GONE', `${which} was dropped`, {
+      why: why || 'the file keeps only its latest versions',
+      hint: `${hint} to list the versions that are kept`,
+      details: { dropped: true, ...(why && { first: before }) },
+    });
+  }
   throw new BzzzError('TEMPORAL_OUT_OF_RANGE', `version "${text}" of ${address} not found`, {
+    ...(why && { why }),
     hint: `${hint} to list the versions`,
   });
 }

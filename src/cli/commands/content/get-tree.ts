@@ -48,10 +48,12 @@ interface TreeOptions extends ReadFlags {
 
 interface Source {
   readonly address: string;
-  /** Null for a deletion that has conflicts. */
+  /** Null for a deletion that has conflicts, and with `error`. */
   readonly pin: string | null;
   /** Set if the latest version was requested, and is ambiguous. */
   readonly conflicts?: number | undefined;
+  /** Set if the requested version was dropped. */
+  readonly error?: BzzzError;
 }
 
 interface Item extends Source {
@@ -116,7 +118,8 @@ export async function getTree(
     warnings: listingWarnings(listing),
     continuesAfter: [...UNREADABLE, 'CONFLICT', 'DISK_FAILED'],
     async work(item) {
-      const { address, pin, conflicts = 0 } = item;
+      const { address, pin, conflicts = 0, error } = item;
+      if (error !== undefined) throw error;
       if (pin === null || conflicts > 0) throw conflictError(address, conflicts, '--at');
       if (directories.has(item.relative)) throw bothError(address);
       const file = localPath(out, item.relative);
@@ -164,8 +167,10 @@ async function sourcesAt(
         : (await findVersion(client, address, '--at', time)).version;
       if (pin !== null) sources.push({ address, pin });
     } catch (thrown) {
-      // The file did not exist yet.
-      if (toBzzzError(thrown).code !== 'TEMPORAL_OUT_OF_RANGE') throw thrown;
+      const error = toBzzzError(thrown);
+      if (error.details.dropped === true) sources.push({ address, pin: null, error });
+      // Out of range means that the file did not exist yet.
+      else if (error.code !== 'TEMPORAL_OUT_OF_RANGE') throw thrown;
     }
   });
   return sources;

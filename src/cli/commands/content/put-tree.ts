@@ -34,8 +34,9 @@ import {
 import { checkExcludes } from './exclude.ts';
 import { contentHashOf, IS_LINK, type LocalFile, scanTree } from './local-files.ts';
 import { isSameStream, readersOf, streamContent, withPin } from './read.ts';
+import type { Lifetime } from './versions.ts';
 
-interface TreeUpload {
+interface TreeUpload extends Lifetime {
   /** The local directory. */
   readonly source: string;
   /** The address of the stored directory. */
@@ -196,11 +197,11 @@ async function isAvailable(client: ControlClient, address: string): Promise<bool
   }
 }
 
-/** Compares content, type and readers. `encrypted` means that an encrypted file differs. */
+/** Compares content, type, readers and lifetime. `encrypted` means that an encrypted file differs. */
 async function compare(
   { signal }: Context,
   client: ControlClient,
-  { type, readers }: TreeUpload,
+  { type, readers, keep, ttlMs }: TreeUpload,
   { file, size }: Item,
   { address, pin, conflicts }: StoredFile,
   warnings: Set<string>,
@@ -215,6 +216,9 @@ async function compare(
       if (!isMissing(thrown)) throw thrown;
     });
   if (found === undefined) return 'different';
+  // Only a write renews a TTL, ends it, or changes `keep`.
+  if ((ttlMs ?? found.ttlMs) !== undefined || (keep ?? found.keep) !== found.keep)
+    return found.type === ENCRYPTED_TYPE ? 'encrypted' : 'different';
   if (isSameHash && (type ?? found.type) === found.type) {
     // Large content is local only if the host has every block.
     const isComplete = size <= LIMITS.contentBytes || found.source === 'local';

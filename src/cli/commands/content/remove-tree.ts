@@ -75,7 +75,7 @@ export async function removeTree(
   const { directory, files } = tree;
   const name = directoryName(directory);
   await confirm(context, flags.yes, async () => ({
-    text: `${counted(files.length, 'file')} in ${name} will be deleted. Earlier versions remain readable.\n`,
+    text: `${counted(files.length, 'file')} in ${name} will be deleted. Earlier versions remain readable, unless --keep or a retention policy drops them.\n`,
     subject: 'directory',
     names: [name, displayName(directory)],
   }));

@@ -13,6 +13,7 @@ export interface VersionRef {
   readonly author: string | null;
   readonly by?: string | undefined;
   readonly type: string;
+  readonly ttlMs?: number | undefined;
 }
 
 interface Node extends VersionRef {
@@ -30,6 +31,11 @@ export class VersionGraph {
     this.#history = history;
     this.#nodes = history.flatMap((entry) => [entry, ...entry.siblings]);
     this.#byId = new Map(this.#nodes.map((node) => [node.id, node]));
+  }
+
+  /** Whether the graph lacks the first versions. */
+  get isTruncated(): boolean {
+    return (this.#history[0]?.version ?? 1) > 1;
   }
 
   /**

@@ -4,9 +4,12 @@
  * @module
  */
 
+import { counted } from '../../../base/counted.ts';
+import { durationText } from '../../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
-import { isOutcomeUnknown } from '../../../client/retry-policy.ts';
+import { asConflict, isOutcomeUnknown } from '../../../client/retry-policy.ts';
 import { requestIdOf } from '../../../schemas/idempotency-key.ts';
 import type { VersionResponse } from '../../../schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
@@ -19,6 +22,7 @@ import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.
 import { parseInteger } from '../../terminal/input.ts';
 import { fields, table } from '../../terminal/text.ts';
 import { withFileArgument } from './directories.ts';
+import { HISTORY_PAGE } from './find-version.ts';
 import { CONSISTENT, type ReadFlags, readingClient, STALE } from './read.ts';
 
 /** The default media type, which is not worth displaying. */
@@ -45,6 +49,33 @@ export const REQUEST = [
   '--request <text>',
   'Idempotency key; a write that is repeated with the same key, on any host, is applied once',
 ] as const;
+
+/** The number of versions that a file keeps. */
+export type Keep = number | 'all';
+
+/** @throws BAD_USAGE. */
+export function keepOption(text: string): Keep {
+  if (text === 'all') return text;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= LIMITS.keptVersions) return Number(text);
+  throw new BzzzError('BAD_USAGE', `invalid value "${text}" for --keep`, {
+    hint: `specify a number from 1 to ${LIMITS.keptVersions}, or all`,
+  });
+}
+
+export const keepText = (keep: Keep): string =>
+  keep === 'all' ? 'all versions' : counted(keep, 'version');
+
+/** How long a file keeps its versions and its value. */
+export interface Lifetime {
+  readonly keep?: Keep | undefined;
+  readonly ttlMs?: number | undefined;
+}
+
+/** Formats a lifetime as rows for `fields`. */
+export function lifetimeRows({ keep, ttlMs }: Lifetime): [string, string][] {
+  if (ttlMs !== undefined) return [['ttl', durationText(ttlMs)]];
+  return keep === undefined ? [] : [['keeps', keepText(keep)]];
+}
 
 /** A command whose writes work offline also reads this host's copy before them. */
 export const writingClient = (
@@ -77,12 +108,19 @@ export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) 
   };
 }
 
-/** If a write's outcome is unknown, adds a hint on how to check it and to retry safely. */
+/**
+ * If a write's outcome is unknown, adds a hint on how to check it and to retry safely.
+ * @param flags with `request`, an earlier run of the command may have sent the same write.
+ */
 export function withRetryHint(
   thrown: unknown,
   { address, request }: { readonly address: string; readonly request: string },
+  flags: WriteFlags,
 ): unknown {
   const error = toBzzzError(thrown);
+  // The history no longer shows whether an earlier attempt was applied, so a retry cannot help.
+  if (error.details.dropped === true)
+    return flags.request === undefined ? asConflict(error) : error;
   if (!isOutcomeUnknown(error)) return thrown;
   const { code, message, reason: why, details } = error;
   const again = `to retry safely, repeat the command with --request ${request}`;
@@ -114,13 +152,13 @@ export async function removeVersion(
   const query = { address, ...writeQuery(flags) };
   const removed = client.invoke('DELETE /v1/records', { query });
   const done = await removed.catch((thrown: unknown) => {
-    throw withRetryHint(thrown, query);
+    throw withRetryHint(thrown, query, flags);
   });
   const nameOf = await namesOrIds(context, client);
   context.result(withPath(done), (r) =>
     fields([
       ...addressRows(r.address),
-      ['removed in', `version ${r.version} (earlier versions remain readable)`],
+      ['removed in', `version ${r.version} (earlier versions remain readable until dropped)`],
       ['acknowledged', r.ack],
       ['replicas', r.holders.map(nameOf).join(', ')],
     ]),
@@ -153,6 +191,9 @@ async function history(context: Context, path: string, options: HistoryFlags): P
       ),
     (all) => all.map(({ pin }) => pin ?? 'removed'),
   );
+  const first = found[0]?.version ?? Number(before);
+  if (first > 1 && found.length < Number(limit ?? HISTORY_PAGE) && !context.json && !context.quiet)
+    context.io.err.write(`the versions before ${first} were dropped\n`);
 }
 
 const rowOf = (nameOf: NameLookup, one: VersionResponse, number: string): string[] => [
@@ -191,7 +232,8 @@ export function addVersions(program: Command, act: Act): void {
     .addHelpText(
       'after',
       `
-A size of "dropped" means that this host has pruned the content. Other hosts may still have it.`,
+The list omits the versions that \`bzzz compact\`, --keep, --ttl or a retention policy has dropped.
+A size of "dropped" means that this host has deleted only the content.`,
     )
     .action(act<HistoryFlags>((context, options, [path = '']) => history(context, path, options)));
 }
