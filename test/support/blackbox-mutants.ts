@@ -69,8 +69,8 @@ export const BLACKBOX_MUTANTS: readonly BlackboxMutant[] = [
     edits: [
       {
         file: 'src/ucxl/versions/queries/watch.ts',
-        snippet: 'deps.store.offsetOf(initial)',
-        replacement: 'initial.life === incarnation ? initial.n : undefined',
+        snippet: 'store.offsetOf(one) ?? []',
+        replacement: 'one.life === store.incarnation ? one.n : []',
       },
     ],
     options: { work: 'watches,quorum', faults: 'kill', minutes: 0.3, rate: 2, seed: 1 },
