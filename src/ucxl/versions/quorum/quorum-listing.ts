@@ -17,12 +17,12 @@ import { differingRanges } from '../../../base/reconciliation.ts';
 import { forEachConcurrently } from '../../../base/worker-pool.ts';
 import { currentOf } from '../../../roster/quorums.ts';
 import { parseSeries } from '../../parse.ts';
+import type { MemberRules } from '../erase/member-rules.ts';
 import { deletionsIn, isInPage, type PageRange } from '../queries/search.ts';
 import type { Cursor } from '../store/incarnations.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import type { VersionAntiEntropy } from '../sync/anti-entropy.ts';
-import type { MemberRules } from '../sync/member-rules.ts';
 import type { SyncDeps } from '../sync/sync-client.ts';
 import {
   decodeFeedPage,
