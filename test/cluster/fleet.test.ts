@@ -120,7 +120,7 @@ describe.skipIf(lacks('python3') || lacks('jq') || lacks('curl') || lacks('opens
           240_000,
         );
       const bzzz = (args: string) => shell(`bzzz --token-file fleet.login ${args}`);
-      const configure = (workMs: number) => bzzz(`put fleet/config <<< '{"workMs": ${workMs}}'`);
+      const configure = (workMs: number) => bzzz(`put fleet/config - <<< '{"workMs": ${workMs}}'`);
       const submitted = shell(steps('fleet:submit'));
       await reach(20);
 
