@@ -10,7 +10,8 @@ import { decodeBlockList } from '../../dht/blocks/list.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { readersAtStart } from '../../ucxl/encrypted/preamble.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
-import { mayLackParent, tryParseAddress } from '../../ucxl/versions/store/admission.ts';
+import { tryParseAddress } from '../../ucxl/versions/store/admission.ts';
+import { mayLackParent } from '../../ucxl/versions/store/gaps.ts';
 import { byRank, openVersion, type Rank, type Version } from '../../ucxl/versions/store/version.ts';
 import { DiskMap } from './disk-map.ts';
 import {

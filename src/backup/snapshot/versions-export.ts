@@ -8,7 +8,7 @@
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, VersionId } from '../../base/brands.ts';
 import { isBadMessage } from '../../base/errors.ts';
-import { mayLackParent } from '../../ucxl/versions/store/admission.ts';
+import { mayLackParent } from '../../ucxl/versions/store/gaps.ts';
 import { isCorruption } from '../../ucxl/versions/store/rows.ts';
 import type { FeedEntry, VersionStore } from '../../ucxl/versions/store/store.ts';
 import { openVersion, type Version } from '../../ucxl/versions/store/version.ts';

@@ -10,7 +10,7 @@ import type { Env } from '../../base/ports.ts';
 import { nextTurn } from '../../system/system.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 import { LOCATE_BATCH } from '../../ucxl/versions/locate.ts';
-import type { LatestEntry } from '../../ucxl/versions/store/admission.ts';
+import type { LatestEntry } from '../../ucxl/versions/store/address-index.ts';
 import type { VersionStore } from '../../ucxl/versions/store/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 

@@ -25,7 +25,7 @@ import { WriteBatch } from '../../base/write-batch.ts';
 import { type ConcreteAddress, format, series, seriesId } from '../address.ts';
 import { expandSelf, selfAgent } from '../agents.ts';
 import { parseConcrete, parseSeries } from '../parse.ts';
-import type { LatestEntry } from '../versions/store/admission.ts';
+import type { LatestEntry } from '../versions/store/address-index.ts';
 import { readBatch, type VersionStore } from '../versions/store/store.ts';
 import { readDecision } from './decision.ts';
 import { DECISION_TYPE, LINK_TYPES, type LinkType } from './names.ts';

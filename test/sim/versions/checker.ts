@@ -5,7 +5,7 @@
 import type { VersionId } from '../../../src/base/brands.ts';
 import { toHex } from '../../../src/base/bytes.ts';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
-import type { LatestEntry } from '../../../src/ucxl/versions/store/admission.ts';
+import type { LatestEntry } from '../../../src/ucxl/versions/store/address-index.ts';
 import { findVersion } from '../../../src/ucxl/versions/store/mainline.ts';
 import { byRank, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';

@@ -120,7 +120,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     name: 'a retried request returns the version that arrived first',
     edits: [
       {
-        file: ADMISSION,
+        file: 'src/ucxl/versions/store/request-index.ts',
         snippet: 'if (before === undefined || byRank({ id, seq }, before) < 0) {',
         replacement: 'if (before === undefined) {',
       },

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Address } from '../../../src/ucxl/address.ts';
 import { FILE_ROOT } from '../../../src/ucxl/file-paths.ts';
 import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/queries/search.ts';
-import type { LatestEntry } from '../../../src/ucxl/versions/store/admission.ts';
+import type { LatestEntry } from '../../../src/ucxl/versions/store/address-index.ts';
 import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 
 it('the cursor of a long search never names a hidden address', async () => {

@@ -10,7 +10,7 @@ import { type Address, series } from '../../../src/ucxl/address.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { matchesPattern } from '../../../src/ucxl/pattern.ts';
 import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/queries/search.ts';
-import type { LatestEntry } from '../../../src/ucxl/versions/store/admission.ts';
+import type { LatestEntry } from '../../../src/ucxl/versions/store/address-index.ts';
 import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 import { putText, TestLan } from './support.ts';
 

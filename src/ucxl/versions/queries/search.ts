@@ -9,7 +9,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import { type Address, ANY, format, series } from '../../address.ts';
 import { parse, parseSeries } from '../../parse.ts';
 import { matchesPattern } from '../../pattern.ts';
-import type { LatestEntry } from '../store/admission.ts';
+import type { LatestEntry } from '../store/address-index.ts';
 import { rowKeys } from '../store/rows.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';

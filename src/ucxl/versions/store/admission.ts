@@ -18,18 +18,25 @@
  * arrival order.
  * @module
  */
-import { z } from 'zod';
 import type { PeerId, VersionId } from '../../../base/brands.ts';
-import { decode, encode, field } from '../../../base/codec.ts';
+import { encode } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyValue } from '../../../base/ports.ts';
 import type { WriteBatch } from '../../../base/write-batch.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
-import type { VersionMetadata } from '../../version-reader.ts';
+import {
+  type LatestEntry,
+  type LatestRow,
+  loadLatest,
+  removeHead,
+  saveLatest,
+  type Totals,
+} from './address-index.ts';
 import { covers, type Floor, firstKept, mergeFloors } from './floor.ts';
+import { mayLackParent, type ReportedFloor } from './gaps.ts';
 import type { HistoryChanges } from './histories.ts';
+import { indexRequest, readDuplicatesRow } from './request-index.ts';
 import { encodeFeedRow, rowKeys } from './rows.ts';
 import { byRank, type Rank, type Version } from './version.ts';
 
@@ -45,28 +52,6 @@ export type Admission =
   /** A parent has not arrived yet, or this host does not know the author as a member yet. */
   | { readonly state: 'early' }
   | { readonly state: 'refused'; readonly reason: BzzzError };
-
-/** The index entry for the latest version of an address. */
-export interface LatestEntry extends VersionMetadata {
-  readonly at: string;
-  readonly id: VersionId;
-  /**
-   * The number of heads, plus one if the latest version is not a head. More than 1 is a conflict.
-   * `open` is the stored name.
-   */
-  readonly open: number;
-}
-
-/** `marked` is the number of heads alone, each of which has a row in the database. */
-interface LatestRow extends LatestEntry {
-  readonly marked: number;
-}
-
-/** The floors that peers have reported for an address, and the statement that covers the highest number. */
-export interface ReportedFloor {
-  readonly floor: Floor;
-  readonly highest: Version;
-}
 
 export interface AdmissionContext {
   /** Returns undefined if this host does not have the version. */
@@ -101,69 +86,6 @@ export const isDroppable = (
   version: Version,
   latestSeq: number,
 ): boolean => version.seq < latestSeq && version.isPurge !== true && covers(floor, version);
-
-/**
- * Whether a floor explains why a version lacks its parent with this index. The first parent has the
- * previous number. The others can have any lower one.
- */
-export const mayLackParent = (floor: Floor | undefined, { seq }: Rank, index: number): boolean =>
-  firstKept(floor) >= (index === 0 ? Math.max(2, seq) : 2);
-
-const ROW_BYTES = 8_192;
-const latestRow = z.strictObject({
-  at: z.string(),
-  id: field.hash<VersionId>(),
-  seq: field.uint,
-  author: field.peerId,
-  timeMs: field.uint,
-  pin: z.string().nullable(),
-  size: field.uint,
-  type: z.string(),
-  open: field.uint,
-  marked: field.uint,
-});
-const requestRow = z.strictObject({ id: field.hash<VersionId>(), seq: field.uint });
-const duplicatesRow = z.strictObject({
-  id: field.hash<VersionId>(),
-  seq: field.uint,
-  named: z.boolean(),
-});
-
-const totalsRow = z.strictObject({ addresses: field.uint, conflicts: field.uint });
-export type Totals = z.output<typeof totalsRow>;
-
-export const readLatestRow = (row: Uint8Array): LatestRow =>
-  decode('address index row', latestRow, row, ROW_BYTES);
-
-/** Returns the index entry for the latest version of an address. */
-export async function loadLatest(
-  rows: Pick<KeyValue, 'get'>,
-  address: Address,
-): Promise<LatestRow | undefined> {
-  const key = rowKeys.address(address);
-  const row = (await rows.get(key)) ?? (await rows.get(rowKeys.deleted(key)));
-  return row && readLatestRow(row);
-}
-
-/**
- * Deleted addresses have their own key range, so that listings skip them. A row there is not removed
- * when the address is written again, or a concurrent `loadLatest` could miss both rows.
- */
-export function saveLatest(batch: WriteBatch, address: Address, row: LatestRow): void {
-  const key = rowKeys.address(address);
-  if (row.pin === null) batch.del(key);
-  batch.put(row.pin === null ? rowKeys.deleted(key) : key, encode(row));
-}
-
-/** Decodes a row of the request index, which maps a request id to the version that it created. */
-export const readRequestRow = (row: Uint8Array): Rank =>
-  decode('request index row', requestRow, row, ROW_BYTES);
-/** Decodes the number of addresses and the number of addresses in conflict. */
-export const readTotals = (row: Uint8Array | undefined): Totals =>
-  row === undefined ? { addresses: 0, conflicts: 0 } : decode('totals', totalsRow, row, 64);
-/** Decodes the highest of a set of duplicates. `named` is true if any of them has a child. */
-export const readDuplicatesRow = (row: Uint8Array): z.output<typeof duplicatesRow> =>
-  decode('duplicate versions row', duplicatesRow, row, ROW_BYTES);
 
 /**
  * Validates a version and, if it is new, adds its rows to `batch`.
@@ -266,37 +188,6 @@ async function removeCoveredHeads(
       context.addToTotals(await removeHead(batch, head));
 }
 
-/** Removes a version that is not the latest from the heads, if it is one. */
-async function removeHead(batch: WriteBatch, version: Version): Promise<Totals> {
-  const key = rowKeys.head(seriesId(version.at), version);
-  const address = (await batch.get(key)) && parseSeries(version.at);
-  const latest = address && (await loadLatest(batch, address));
-  if (address === undefined || latest === undefined) return { addresses: 0, conflicts: 0 };
-  batch.del(key);
-  saveLatest(batch, address, { ...latest, marked: latest.marked - 1, open: latest.open - 1 });
-  return { addresses: 0, conflicts: -Number(latest.open === 2) };
-}
-
-/** Removes a dropped version from the history and the heads of its address. */
-export function removeVersion(batch: WriteBatch, version: Version): Promise<Totals> {
-  batch.del(rowKeys.ranked(seriesId(version.at), version));
-  return removeHead(batch, version);
-}
-
-/** Removes the rows by which a retry finds a version. */
-export async function unindexRequest(batch: WriteBatch, version: Version): Promise<void> {
-  const { id, at, request } = version;
-  if (request === undefined) return;
-  const remove = async (key: string, read: (row: Uint8Array) => Rank): Promise<void> => {
-    const row = await batch.get(key);
-    if (row !== undefined && read(row).id === id) batch.del(key);
-  };
-  await remove(rowKeys.request(request), readRequestRow);
-  await remove(rowKeys.duplicates(version), readDuplicatesRow);
-  await remove(rowKeys.sharedRequest(request, at), readRequestRow);
-  await remove(rowKeys.sharedRequest(request, at, version), readRequestRow);
-}
-
 const refused = (message: string): Admission => ({
   state: 'refused',
   reason: new BzzzError('BAD_MESSAGE', message),
@@ -382,7 +273,7 @@ class Insertion {
     const { id, seq, request } = this.#version;
     if (request === undefined) return true;
     const batch = this.#batch;
-    await this.#indexByRequest(request);
+    await indexRequest(batch, this.#version, (id) => this.#context.version(id));
     const key = rowKeys.duplicates(this.#version);
     const row = await batch.get(key);
     const highest = row === undefined ? undefined : readDuplicatesRow(row);
@@ -392,34 +283,6 @@ class Insertion {
     const named = highest?.named ?? false;
     batch.put(key, encode({ id, seq, named }));
     return !named;
-  }
-
-  /**
-   * Indexes the version by its request id. If another version has the same request id, both
-   * versions are also indexed by address and content, so that neither hides the other.
-   */
-  async #indexByRequest(request: string): Promise<void> {
-    const other = await this.#keepHighest(rowKeys.request(request), this.#version);
-    if (other === undefined) return;
-    for (const version of [await this.#context.version(other.id), this.#version]) {
-      if (version === undefined) continue;
-      await this.#keepHighest(rowKeys.sharedRequest(request, version.at), version);
-      await this.#keepHighest(rowKeys.sharedRequest(request, version.at, version), version);
-    }
-  }
-
-  /**
-   * Keeps the highest-ranked version in an index row, so that all hosts give the same response to a
-   * retried request.
-   * @returns the row's previous value.
-   */
-  async #keepHighest(key: string, { id, seq }: Rank): Promise<Rank | undefined> {
-    const row = await this.#batch.get(key);
-    const before = row === undefined ? undefined : readRequestRow(row);
-    if (before === undefined || byRank({ id, seq }, before) < 0) {
-      this.#batch.put(key, encode({ id, seq }));
-    }
-    return before;
   }
 
   /** Marks a parent and its duplicates as superseded, so that none of them is a head. */

@@ -15,7 +15,7 @@ import {
   removeFromDigest,
 } from '../../../base/reconciliation.ts';
 import type { WriteBatch } from '../../../base/write-batch.ts';
-import { readTotals, type Totals } from './admission.ts';
+import { readTotals, type Totals } from './address-index.ts';
 import { recordBytes } from './histories.ts';
 import { HOLES_KEY, readNumber, readUsage, rowKeys, TOTALS_KEY } from './rows.ts';
 import type { Version } from './version.ts';

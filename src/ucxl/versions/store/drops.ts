@@ -14,12 +14,14 @@ import { Listeners } from '../../../base/listeners.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
-import { isDroppable, type LatestEntry, removeVersion, unindexRequest } from './admission.ts';
+import { type LatestEntry, removeHead } from './address-index.ts';
+import { isDroppable } from './admission.ts';
 import type { ContentBatch } from './content-store.ts';
 import type { CounterChanges } from './counters.ts';
 import type { Duplicates } from './duplicates.ts';
 import { firstKept, includes } from './floor.ts';
 import { type HistoryChanges, loadHistory } from './histories.ts';
+import { unindexRequest } from './request-index.ts';
 import { encodeFeedRow, isCorruption, rankInKey, readNumber, rowKeys } from './rows.ts';
 import type { Version } from './version.ts';
 
@@ -255,7 +257,8 @@ async function drop({ batch, counters, histories }: Edit, version: Version): Pro
     history.compactions = history.compactions.filter((id) => id !== version.id);
   } else {
     await histories.remove(version, n);
-    counters.addToTotals(await removeVersion(batch, version));
+    batch.del(rowKeys.ranked(seriesId(version.at), version));
+    counters.addToTotals(await removeHead(batch, version));
   }
   return true;
 }

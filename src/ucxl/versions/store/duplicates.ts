@@ -8,7 +8,7 @@
  *   write as the latest version. That depends only on the feed up to the copy, so a replay agrees
  *   with the live stream.
  *
- * Everything is derived from the rows of admission.ts, so nothing more is stored.
+ * Everything is derived from the rows of request-index.ts and admission.ts, so nothing more is stored.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -16,8 +16,8 @@ import type { VersionId } from '../../../base/brands.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
-import { readDuplicatesRow } from './admission.ts';
 import { latestVersion, Mainline, type ReadableVersions } from './mainline.ts';
+import { readDuplicatesRow } from './request-index.ts';
 import { isCorruption, rankInKey, readNumber, rowKeys } from './rows.ts';
 import { areDuplicates, byRank, type Rank, type Version } from './version.ts';
 

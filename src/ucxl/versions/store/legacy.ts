@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { decode, encode, field } from '../../../base/codec.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import { parseSeries } from '../../parse.ts';
-import { loadLatest, saveLatest } from './admission.ts';
+import { loadLatest, saveLatest } from './address-index.ts';
 import type { Edit } from './drops.ts';
 import type { Version } from './version.ts';
 

@@ -12,7 +12,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { type Address, type ConcreteAddress, format, series } from '../../address.ts';
 import type { BaseVersion, Temporal } from '../../temporal.ts';
 import { formatTemporal } from '../../temporal.ts';
-import type { LatestEntry } from './admission.ts';
+import type { LatestEntry } from './address-index.ts';
 import { covers, type Floor, firstKept } from './floor.ts';
 import { missingVersion } from './rows.ts';
 import type { Rank, Version } from './version.ts';

@@ -37,13 +37,13 @@
  * | `total` | the number of addresses, and of addresses in conflict |
  * @module
  */
-import type { PeerId, VersionId } from '../../../base/brands.ts';
+import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
 import { taggedHashHex, toHex } from '../../../base/bytes.ts';
 import { decode, field } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import type { Address } from '../../address.ts';
-import type { Rank, StoredEnvelope, Version } from './version.ts';
+import { type Rank, readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
 
 /** Numbers are padded to the width of the largest safe integer, so that they sort as text. */
 const DIGITS = 16;
@@ -133,6 +133,16 @@ export const decodeFeedRow = (row: Uint8Array): StoredEnvelope => ({
 /** Whether an error indicates corrupt rows, as opposed to a failed disk. */
 export const isCorruption = (thrown: unknown): boolean =>
   thrown instanceof BzzzError && ['BAD_MESSAGE', 'STORE_CORRUPT'].includes(thrown.code);
+
+/** Returns undefined if the row is corrupt. */
+export function readIntact(clusterId: ClusterId, row: StoredEnvelope): Version | undefined {
+  try {
+    return readStoredVersion(clusterId, row);
+  } catch (thrown) {
+    if (!isCorruption(thrown)) throw thrown;
+    return undefined;
+  }
+}
 
 /**
  * The error for a version that is indexed but missing.

@@ -26,24 +26,15 @@ import { DEFAULT_QUOTAS } from '../../../dht/capacity.ts';
 import type { Room } from '../../../dht/peer-space.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
-import {
-  type Admission,
-  type AdmissionContext,
-  admit,
-  type LatestEntry,
-  loadLatest,
-  type ReportedFloor,
-  readLatestRow,
-  readRequestRow,
-  type Totals,
-  tryParseAddress,
-} from './admission.ts';
+import { type LatestEntry, loadLatest, readLatestRow, type Totals } from './address-index.ts';
+import { type Admission, type AdmissionContext, admit, tryParseAddress } from './admission.ts';
 import type { Commit, ContentBatch, ContentStore } from './content-store.ts';
 import { CounterChanges, type Counters, loadCounters } from './counters.ts';
 import { type Demand, DiskGate } from './disk-gate.ts';
 import { Drops, type Edit } from './drops.ts';
 import { Duplicates } from './duplicates.ts';
 import { covers, type Floor, firstKept, includes, mergeFloors } from './floor.ts';
+import { GapReports, type Gaps } from './gaps.ts';
 import {
   type History,
   HistoryChanges,
@@ -61,8 +52,6 @@ import {
 } from './incarnations.ts';
 import { indexNext, readUnindexed, type Unindexed } from './legacy.ts';
 import {
-  contentRoom,
-  fairUseError,
   isExempt,
   type Origin,
   type QuotaUsage,
@@ -72,12 +61,20 @@ import {
   recordRoom,
 } from './quota.ts';
 import {
+  checkContentQuota,
+  checkQuotas,
+  type QuotaState,
+  type VersionWrite,
+} from './quota-check.ts';
+import { highestOfRequest } from './request-index.ts';
+import {
   type Content,
   decodeFeedRow,
   encodeFeedRow,
   INCARNATIONS_KEY,
   isCorruption,
   missingVersion,
+  readIntact,
   readNumber,
   rowKeys,
 } from './rows.ts';
@@ -108,24 +105,13 @@ export interface VersionStoreDeps {
 /** `lacksContent` marks a stored version whose content did not fit, or was deleted. */
 export type AddResult = Admission & { readonly lacksContent?: true };
 
-/** Explains why versions lack parents. */
-export interface Gaps {
-  /** The parents that were dropped. */
-  readonly parents: readonly VersionId[];
-  /** Versions and compaction records that state the floors of their addresses. */
-  readonly floors: readonly Version[];
-}
-
 export interface AddressSize {
   readonly at: string;
   readonly versions: number;
   readonly bytes: number;
 }
 
-interface PendingWrite {
-  readonly version: Version;
-  readonly origin: Origin;
-  readonly content: Uint8Array | undefined;
+interface PendingWrite extends VersionWrite {
   readonly isContentDeclined: boolean;
   readonly done: (result: AddResult) => void;
   readonly failed: (reason: unknown) => void;
@@ -138,8 +124,6 @@ const BATCH_SIZE = 1_024;
 const YIELD_EVERY = 32;
 /** Size of the cache of recent versions, which are the likely parents of the next ones. */
 const RECENT_CACHE_SIZE = 1_024;
-/** The reports of gaps that are remembered until their versions are added. */
-const MAX_GAPS = 8_192;
 /**
  * After a gap, a version's number cannot be checked, and a faulty member could use up the numbers of an
  * address. They are bounded by the Unix time in ms, which grows faster than hosts may write. This is
@@ -158,10 +142,7 @@ export class VersionStore {
   /** An offset that `isFirstWithNumber` found, by `rowKeys.ofSeq`. It saves later siblings a scan. */
   readonly #earlierSiblings = new BoundedMap<string, number>(RECENT_CACHE_SIZE);
   readonly #listeners = new Listeners<Version, [n: number, hasContent: boolean]>();
-  readonly #gaps = new BoundedMap<VersionId, true>(MAX_GAPS);
-  readonly #reportedFloors = new BoundedMap<string, ReportedFloor>(MAX_GAPS);
-  /** The offsets of the last versions that followed a gap. */
-  readonly #afterGaps = new BoundedMap<number, true>(MAX_GAPS);
+  readonly #gaps: GapReports;
   #unindexed: Unindexed;
   readonly #indexing = new SingleFlight<'', void>();
   #pending: PendingWrite[] = [];
@@ -186,6 +167,8 @@ export class VersionStore {
     const now = (): number => deps.clock?.now() ?? 0;
     this.drops = new Drops({ kv: deps.kv, now, store: this, edit: (work) => this.#edit(work) });
     this.#deps = deps;
+    const { kv, clusterId } = deps;
+    this.#gaps = new GapReports({ kv, clusterId, openedAt: counters.end, store: this });
     this.gate = new DiskGate(deps.reserve);
     this.#incarnations = incarnations;
     this.#counters = counters;
@@ -331,51 +314,21 @@ export class VersionStore {
   }
 
   /** Returns what another host needs to add these versions without their dropped parents. */
-  async gapsOf(versions: readonly Version[]): Promise<Gaps> {
-    const parents: VersionId[] = [];
-    const floors = new Map<string, readonly Version[]>();
-    for (const { at, parents: ids } of this.hasFloors ? versions : []) {
-      for (const id of ids) {
-        if (await this.isLive(id)) continue;
-        parents.push(id);
-        if (!floors.has(at)) floors.set(at, await this.#justify(at));
-      }
-    }
-    return { parents, floors: [...floors.values()].flat() };
-  }
-
-  /** A host can have a version after a gap, and never get the later one that states the floor. */
-  async #justify(at: string): Promise<readonly Version[]> {
-    const { kv, clusterId } = this.#deps;
-    const statements = await this.statementsOf(at);
-    const first = firstKept(await this.floorOf(at));
-    if (statements.some(({ floor }) => firstKept(floor) >= first)) return statements;
-    const row = await kv.get(rowKeys.reported(seriesId(at)));
-    const reported = row && readIntact(clusterId, decodeFeedRow(row));
-    return reported === undefined ? statements : [...statements, reported];
+  gapsOf(versions: readonly Version[]): Promise<Gaps> {
+    return this.#gaps.reportFor(versions);
   }
 
   /** Lets the versions that are added next lack these parents. The caller verifies the signatures. */
   noteGaps({ parents, floors }: Gaps): void {
-    for (const id of parents) this.#gaps.set(id, true);
-    for (const version of floors.filter((one) => this.#isAuthorized(one))) {
-      const known = this.#reportedFloors.get(version.at);
-      const floor = mergeFloors(known?.floor, version.floor);
-      const highest = known && firstKept(known.floor) >= firstKept(floor) ? known.highest : version;
-      if (floor !== undefined) this.#reportedFloors.set(version.at, { floor, highest });
-    }
+    this.#gaps.note({ parents, floors: floors.filter((one) => this.#isAuthorized(one)) });
   }
 
   /**
    * Whether a reader that has followed the feed up to offset `from`, and now reads the version at
    * offset `n`, has missed a dropped predecessor of that version.
    */
-  async followsGap({ at, parents }: Version, n: number, from: number): Promise<boolean> {
-    const [parent] = parents;
-    if (!this.hasFloors || parent === undefined) return false;
-    if (this.#afterGaps.get(n) === true) return true;
-    if (from >= n && n >= (this.#incarnations.at(-1)?.from ?? 0)) return false;
-    return !(await this.isLive(parent)) && (await this.history(at)).missedUpTo > from;
+  followsGap(version: Version, n: number, from: number): Promise<boolean> {
+    return this.#gaps.isMissed(version, n, from);
   }
 
   /** Keeps every version and content until the result is disposed of. */
@@ -502,7 +455,7 @@ export class VersionStore {
     const batch = new WriteBatch(kv);
     const histories = new HistoryChanges(batch);
     const reason =
-      (await this.#quotaError(version, origin, this.#counters.used, histories)) ??
+      (await checkQuotas(version, origin, this.#quotaState(this.#counters.used, histories))) ??
       reserve?.refusal('request', 2 * LIMITS.contentBytes);
     if (reason !== undefined) return { state: 'refused', reason };
     return admit(
@@ -527,36 +480,14 @@ export class VersionStore {
       addToTotals,
       version: async (id) => built?.get(id) ?? this.#recent.get(id) ?? this.#parent(id, batch),
       versionAt: (row) => this.#versionAt(readNumber(row), batch),
-      isInGap: (id) => this.#gaps.get(id) === true,
-      reportedFloor: (at) => this.#reportedFloors.get(at),
+      isInGap: (id) => this.#gaps.isInGap(id),
+      reportedFloor: (at) => this.#gaps.reportedFloor(at),
       maxSeq: Math.max(MIN_MAX_SEQ, clock?.wallMs() ?? Number.MAX_SAFE_INTEGER),
     };
   }
 
-  /** The error for a version that exceeds a quota, apart from its author's quota for contents. */
-  async #quotaError(
-    version: Version,
-    origin: Origin,
-    used: Counters['used'],
-    histories: HistoryChanges,
-  ): Promise<BzzzError | undefined> {
-    const { at, author, by, size } = version;
-    const { contents } = this.#deps;
-    const { limits } = this;
-    const history = origin === 'own' ? await histories.of(at) : undefined;
-    const exempt = isExempt(version, history?.floor);
-    const error = recordQuotaError(author, origin, used, limits, exempt);
-    if (error !== undefined || exempt || history === undefined) return error;
-    const room = contentRoom(author, used, limits.maxBytes);
-    const check = (kind: 'address' | 'user', who: string, { records, small }: Size) =>
-      fairUseError(kind, who, records, room) ??
-      (size > LIMITS.contentBytes
-        ? undefined
-        : fairUseError(kind, who, Math.min(small, contents.usage.bytes), contents.roomFor(author)));
-    return (
-      check('address', at, history) ??
-      (by === undefined ? undefined : check('user', `user ${by}`, await histories.ofUser(by)))
-    );
+  #quotaState(used: Counters['used'], histories: HistoryChanges): QuotaState {
+    return { contents: this.#deps.contents, limits: this.limits, used, histories };
   }
 
   /** Commits changes that add no version. See `DropsDeps.edit`. */
@@ -649,9 +580,10 @@ export class VersionStore {
       const { version, origin, content } = write;
       if (i % YIELD_EVERY === YIELD_EVERY - 1) await nextTurn();
       if (this.#corrupt.delete(version.id)) await repair(version, batch);
+      const quotas = this.#quotaState(changes.used, histories);
       const quotaError =
-        (await this.#contentQuotaError(write, batch, histories)) ??
-        (await this.#quotaError(version, origin, changes.used, histories));
+        (await checkContentQuota(write, batch, quotas)) ??
+        (await checkQuotas(version, origin, quotas));
       const admission: Admission =
         quotaError === undefined
           ? await admit(batch, version, changes.end, rows)
@@ -667,7 +599,7 @@ export class VersionStore {
       effects.push(() => {
         if (floor !== undefined) this.drops.noteAdded(version);
         if (version.isCompaction) return;
-        if (missedUpTo > n) this.#afterGaps.set(n, true);
+        if (missedUpTo > n) this.#gaps.noteAfterGap(n);
         if (admission.copyOf) this.#duplicates.noteCopy(version, n, admission.copyOf);
         this.#recent.set(version.id, version);
         this.#listeners.emit(version, n, content !== undefined && !lacksContent);
@@ -682,18 +614,6 @@ export class VersionStore {
     changes.apply();
     for (const effect of effects) effect();
     return admissions;
-  }
-
-  async #contentQuotaError(
-    { version, origin, content }: PendingWrite,
-    batch: ContentBatch,
-    histories: HistoryChanges,
-  ): Promise<BzzzError | undefined> {
-    const { at, pin, author } = version;
-    if (origin !== 'own' || pin === null || content === undefined) return undefined;
-    const exempt = isExempt(version, (await histories.of(at)).floor);
-    const isAccepted = await batch.accepts(pin, content, author, exempt);
-    return isAccepted ? undefined : this.#deps.contents.quotaError(author);
   }
 
   /** Adds the content of a stored version to the batch. @returns true if it was left out. */
@@ -903,31 +823,12 @@ export class VersionStore {
    * disconnected hosts each created a version for the request, the one in the history wins.
    */
   async ofRequest(request: string, at: string, content?: Content): Promise<Version | undefined> {
-    const highest = await this.#highestOfRequest(request, at, content);
+    const load = (id: VersionId) => this.version(id);
+    const highest = await highestOfRequest(this.#deps.kv, load, request, at, content);
     if (highest === undefined) return undefined;
     const shown = await this.#duplicates.canonical(highest);
     // Duplicates can differ in their media type, but a retry must find its own.
     return shown.type === highest.type ? shown : highest;
-  }
-
-  async #highestOfRequest(
-    request: string,
-    at: string,
-    content?: Content,
-  ): Promise<Version | undefined> {
-    const versionIn = async (key: string): Promise<Version | undefined> => {
-      const row = await this.#deps.kv.get(key);
-      return row === undefined ? undefined : this.version(readRequestRow(row).id);
-    };
-    const highest = await versionIn(rowKeys.request(request));
-    if (highest === undefined) return undefined;
-    const isHere = highest.at === at;
-    if (content !== undefined) {
-      if (isHere && highest.pin === content.pin && highest.type === content.type) return highest;
-      const same = await versionIn(rowKeys.sharedRequest(request, at, content));
-      if (same !== undefined) return same;
-    }
-    return isHere ? highest : ((await versionIn(rowKeys.sharedRequest(request, at))) ?? highest);
   }
 
   /** Whether `version` would find a version. */
@@ -989,15 +890,6 @@ export class VersionStore {
 async function repair(version: Version, batch: WriteBatch): Promise<void> {
   const row = await batch.get(rowKeys.id(version.id));
   if (row !== undefined) batch.put(rowKeys.feed(readNumber(row)), encodeFeedRow(version));
-}
-
-function readIntact(clusterId: ClusterId, row: StoredEnvelope): Version | undefined {
-  try {
-    return readStoredVersion(clusterId, row);
-  } catch (thrown) {
-    if (!isCorruption(thrown)) throw thrown;
-    return undefined;
-  }
 }
 
 export type FeedEntry = readonly [version: Version, offset: number];
