@@ -84,11 +84,10 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: ADMISSION,
-        snippet: '  return new Insertion(batch, version, address, context).run(n, parents);',
-        replacement: `  const row = await batch.get(rowKeys.address(address));
-  const head = row === undefined ? undefined : readLatestRow(row);
-  if (head?.seq === version.seq && byRank(head, version) < 0) return { state: 'known' };
-  return new Insertion(batch, version, address, context).run(n, parents);`,
+        snippet: '  const history = await histories.edit(version.at);',
+        replacement: `  if (!version.isCompaction && latest?.seq === version.seq && byRank(latest, version) < 0)
+    return { state: 'known' };
+  const history = await histories.edit(version.at);`,
       },
     ],
     expects: ['A5', 'A8'],
