@@ -143,6 +143,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'daemons/policy',
   'daemons/readers',
   'daemons/requests',
+  'daemons/retention',
   'daemons/roster',
   'daemons/tutorial',
   'daemons/uses',

@@ -124,6 +124,41 @@ describe('a token', () => {
     expect((await put('ucxl://shared:films@lab:handbook/a.md')).status).toBe(403);
   });
 
+  it.each([
+    ['acquire', { ttlMs: 5_000 }],
+    ['renew', { token: 1 }],
+    ['release', { token: 1 }],
+  ])('may %s locks at its addresses only', async (action, fields) => {
+    const bearer = await h.token(action, [
+      { scope: 'write', address: 'ucxl://shared:notes@lab:any/**' },
+    ]);
+    const status = async (address: string) => {
+      const body = { address, owner: 'ab'.repeat(16), ...fields };
+      return (await h.call(['POST', `/v1/locks/${action}`], bearer, { body })).status;
+    };
+    expect(await status('ucxl://shared:notes@lab:locks/a')).toBe(200);
+    expect(await status('ucxl://shared:films@lab:locks/a')).toBe(403);
+  });
+
+  it('has no other files named by a full store unless it may read', async () => {
+    const address = 'ucxl://shared:notes@lab:locks/a';
+    const write = { scope: 'write', address } as const;
+    const { put } = h.node;
+    let isVisible: ((address: never) => boolean) | undefined;
+    h.node.set('put', (...args) => {
+      ({ isVisible } = args[2]);
+      return put(...args);
+    });
+    const isNamed = async (name: string, may: Parameters<typeof h.token>[1]) => {
+      const body = { address, bytes: 'ab' };
+      await h.call(['POST', '/v1/records/put'], await h.token(name, may), { body });
+      return isVisible?.(undefined as never) ?? true;
+    };
+    expect(await isNamed('blind', [write])).toBe(false);
+    expect(await isNamed('seeing', [write, { scope: 'read' }])).toBe(true);
+    h.node.set('put', put);
+  });
+
   it('sees the earlier write behind a reused request id only if it may read', async () => {
     const earlier = {
       at: 'ucxl://shared:plans@lab:merger/target',

@@ -180,3 +180,31 @@ it.each(['2', 'x:', '2:bafk', '2:,', ''])('replaces=%s is a bad request', async 
   const path = `/v1/records/put?address=${PAGE}&replaces=${list}`;
   expect((await h.call('POST', path, new Uint8Array(1))).status).toBe(400);
 });
+
+describe('a page whose old versions were dropped', () => {
+  const dropped = new BzzzError('GONE', 'dropped', { details: { dropped: true, newest: 2 } });
+
+  it('shows both sides of a conflict whose common ancestor is among them', async () => {
+    await putText(a, page(), { keep: 1 });
+    await duringPartition(() => Promise.all([putText(a, page('mon')), putText(b, page('tue'))]));
+    const ran = await edit('grep -q MON "$1"; grep -q TUE "$1"; echo merged > "$1"');
+    expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('ancestor was dropped') });
+    expect(await current()).toBe('merged\n');
+  });
+
+  it('merges an edit that lost to one of them', async () => {
+    await putText(a, page());
+    node.beforePuts.push(() => putText(b, page('mon')).then(() => Promise.reject(dropped)));
+    expect((await edit(FRIDAY)).code).toBe(0);
+    expect(await current()).toBe(page('mon', 'fri'));
+  });
+
+  it.each([
+    [[], 'CONFLICT'],
+    [['--request', 'perhaps-sent-before'], 'GONE'],
+  ])('fails a conditional put with the options %j as %s', async (flags, code) => {
+    node.beforePuts.push(() => Promise.reject(dropped));
+    const { stderr } = await run(['put', PAGE, '-', '--if-version', '1', ...flags]);
+    expect(stderr).toContain(`(${code})`);
+  });
+});
