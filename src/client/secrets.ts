@@ -23,7 +23,8 @@ const SECRET_FIELDS = ['share', ...OWNER_FIELDS, 'invitation', 'token', 'receipt
 
 function findField(body: unknown, names: readonly string[]): string | undefined {
   const fields = (body ?? {}) as Readonly<Record<string, unknown>>;
-  return names.find((name) => fields[name] !== undefined);
+  // A number is no secret. It is the fencing `token` of a lock, which any host may renew.
+  return names.find((name) => fields[name] !== undefined && typeof fields[name] !== 'number');
 }
 
 /**

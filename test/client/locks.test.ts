@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
 import { pause } from '../../src/base/pause.ts';
 import { holdLock, type LockRequest } from '../../src/client/locks.ts';
+import { ANY_HOST } from '../../src/client/retry-policy.ts';
 import { testClock } from '../support/world.ts';
 
 const TTL = 3_000;
@@ -123,4 +124,10 @@ it('waits through other owners and outages, until a limit or the signal ends the
   expect(await outcome((_, n) => (n === 1 ? failure('UNAUTHORISED') : undefined))).toBe(
     'UNAUTHORISED',
   );
+});
+
+it('may send a fencing token to any host of a login, unlike an API token', () => {
+  const check = (token: unknown) => () => ANY_HOST.check('POST', '/v1/locks/renew', { token });
+  expect(check(7)).not.toThrow();
+  expect(check('secret')).toThrow('could reach the wrong host');
 });
