@@ -15,13 +15,13 @@ import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { assert } from '../src/base/errors.ts';
+import { assert, errorText } from '../src/base/errors.ts';
 import { addressOfPath } from '../src/ucxl/file-paths.ts';
 import { Cluster, type TestNode, until } from '../test/support/cluster.ts';
 import { protect } from '../test/support/recovery.ts';
 import { cpuOf, type Processes, residentMb } from './cpu.ts';
 import { ETCD_DEFAULTS, EtcdCluster, etcdVersion } from './etcd.ts';
-import { bodyOf, call } from './http.ts';
+import { bodyOf } from './http.ts';
 import { someOf, wholeNumberReader } from './options.ts';
 import { mean, report, round, timed } from './stats.ts';
 import { versionsOn } from './version-count.ts';
@@ -49,6 +49,7 @@ const KEEP = 10;
 const TTL_MS = 3_600_000;
 const LISTINGS = 500;
 const SNAPSHOTS = 3;
+const MAX_ATTEMPTS = 300;
 const ETCD_COMPACTION_S = 10;
 
 /** Three members, of which the last is down during the writes. */
@@ -59,9 +60,9 @@ interface Store extends AsyncDisposable {
   /** The time that the store needs to delete old versions. */
   readonly restMs: number;
   leave(): Promise<unknown>;
-  /** Write through one of the first two members. @returns false if the member is busy. */
-  beat(worker: number, value: string): Promise<boolean>;
-  count(member: number, value: string): Promise<boolean>;
+  /** Write through one of the first two members. */
+  beat(worker: number, value: string): Promise<unknown>;
+  count(member: number, value: string): Promise<unknown>;
   /** A consistent listing with values. @returns the number of entries. */
   list(): Promise<number>;
   snapshot(file: string): Promise<unknown>;
@@ -81,10 +82,7 @@ async function startBzzz(): Promise<Store> {
 
   async function put(member: number, path: string, bytes: string, options: object) {
     const json = { address: addressOfPath(`fleet/${path}`), bytes, encoding: 'utf8', ...options };
-    const { status, body } = await call(cluster.node(member), 'POST', '/v1/records/put', json);
-    if (status < 300) return true;
-    if (/BUSY/.test(JSON.stringify(body))) return false;
-    throw new Error(`cannot write ${path}: ${JSON.stringify(body)}`);
+    await bodyOf(cluster.node(member), '/v1/records/put', json);
   }
   async function entriesOn(node: TestNode, stale: boolean): Promise<string[]> {
     type Page = { response: { data: { found: { pin: string }[] } } };
@@ -144,7 +142,6 @@ async function startEtcd(): Promise<Store> {
   async function put(member: number, path: string, value: string, options = {}) {
     const json = { key: base64(`fleet/${path}`), value: base64(value), ...options };
     await cluster.node(member).post('/v3/kv/put', json);
-    return true;
   }
   async function listOn(node = first): Promise<number> {
     const range = { key: base64('fleet/'), range_end: base64('fleet0') };
@@ -189,11 +186,27 @@ async function startEtcd(): Promise<Store> {
 /** Writes as fast as the store allows. Each heartbeat has one client. */
 async function write(store: Store, count: number): Promise<object> {
   const done = { heartbeats: 0, counter: 0 };
+  const retries: Record<string, number> = {};
   let started = 0;
-  async function client(kind: keyof typeof done, put: (value: string) => Promise<boolean>) {
+  function mayRetry(thrown: unknown, attempt: number): true {
+    if (attempt === MAX_ATTEMPTS) throw thrown;
+    const code = /"code":"?([^",]+)/.exec(errorText(thrown))?.[1] ?? 'no response';
+    if (retries[code] === undefined) console.error(`retrying after ${errorText(thrown)}`);
+    retries[code] = (retries[code] ?? 0) + 1;
+    return true;
+  }
+  async function client(kind: keyof typeof done, put: (value: string) => Promise<unknown>) {
     while (started < count) {
       const value = JSON.stringify({ n: ++started, nonce: randomUUID(), state: 'alive' });
-      while (!(await put(value))) await sleep(100);
+      for (
+        let attempt = 1;
+        await put(value).then(
+          () => false,
+          (thrown) => mayRetry(thrown, attempt),
+        );
+        attempt++
+      )
+        await sleep(100);
       done[kind]++;
     }
   }
@@ -210,7 +223,7 @@ async function write(store: Store, count: number): Promise<object> {
     ]);
   }).finally(() => clearInterval(progress));
   const cpu_ms_each = round((cpuOf(store.processes()) - cpu) / count);
-  return { ...done, per_second: round((1_000 * count) / ms, 0), cpu_ms_each };
+  return { ...done, per_second: round((1_000 * count) / ms, 0), cpu_ms_each, retries };
 }
 
 /** The ballast of bzzz is a file that only reserves space. */
