@@ -6,8 +6,8 @@
  * compacts every 10 seconds (`--only bzzz,etcd`).
  * Exits with 1 if a cost of bzzz is over 1.5 times as high at the last size as at the first.
  *
- *   --counter-clients N   Concurrent writers of the counter, which gets most writes (default: 48)
- *   --rest-seconds N      Wait before measuring, until dropped versions are deleted (default: 70)
+ *   --heartbeat-percent N  The heartbeats' share of the writes, which cost more (default: 10)
+ *   --rest-seconds N       Wait before measuring, until dropped versions are deleted (default: 70)
  */
 import { randomUUID } from 'node:crypto';
 import { globSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ const { values } = parseArgs({
   options: {
     writes: { type: 'string', default: '20000,200000' },
     only: { type: 'string' },
-    'counter-clients': { type: 'string', default: '48' },
+    'heartbeat-percent': { type: 'string', default: '10' },
     'rest-seconds': { type: 'string', default: '70' },
   },
 });
@@ -39,11 +39,14 @@ const sizes = values.writes
   .split(',')
   .map((writes) => wholeNumberReader({ writes })('writes', 100));
 const systems = someOf('only', values.only, ['bzzz', 'etcd']);
-const counterClients = whole('counter-clients', 1);
+const heartbeatShare = Math.min(whole('heartbeat-percent', 1), 90) / 100;
 const restMs = whole('rest-seconds', 0) * 1_000;
 
 const TARGET_RATIO = 1.5;
 const HEARTBEATS = 5;
+const COUNTER_CLIENTS = 32;
+/** The counter changes its host after this many writes, because each host has a rate limit. */
+const TURN = 5_000;
 const KEEP = 10;
 /** Long enough for the heartbeats to outlive the measurements, during which nothing is written. */
 const TTL_MS = 3_600_000;
@@ -185,45 +188,45 @@ async function startEtcd(): Promise<Store> {
 
 /** Writes as fast as the store allows. Each heartbeat has one client. */
 async function write(store: Store, count: number): Promise<object> {
-  const done = { heartbeats: 0, counter: 0 };
+  const beats = Math.ceil((count * heartbeatShare) / HEARTBEATS);
+  const heartbeats = beats * HEARTBEATS;
   const retries: Record<string, number> = {};
-  let started = 0;
-  function mayRetry(thrown: unknown, attempt: number): true {
-    if (attempt === MAX_ATTEMPTS) throw thrown;
-    const code = /"code":"?([^",]+)/.exec(errorText(thrown))?.[1] ?? 'no response';
-    if (retries[code] === undefined) console.error(`retrying after ${errorText(thrown)}`);
-    retries[code] = (retries[code] ?? 0) + 1;
-    return true;
-  }
-  async function client(kind: keyof typeof done, put: (value: string) => Promise<unknown>) {
-    while (started < count) {
-      const value = JSON.stringify({ n: ++started, nonce: randomUUID(), state: 'alive' });
-      for (
-        let attempt = 1;
-        await put(value).then(
-          () => false,
-          (thrown) => mayRetry(thrown, attempt),
-        );
-        attempt++
-      )
-        await sleep(100);
-      done[kind]++;
+  let written = 0;
+  async function put(request: (value: string) => Promise<unknown>): Promise<void> {
+    const value = JSON.stringify({ nonce: randomUUID(), state: 'alive' });
+    for (let attempt = 1; ; attempt++, await sleep(100)) {
+      try {
+        await request(value);
+        written++;
+        return;
+      } catch (thrown) {
+        if (attempt === MAX_ATTEMPTS) throw thrown;
+        const code = /"code":"?([^",]+)/.exec(errorText(thrown))?.[1] ?? 'no response';
+        if (retries[code] === undefined) console.error(`retrying after ${errorText(thrown)}`);
+        retries[code] = (retries[code] ?? 0) + 1;
+      }
     }
   }
-  const progress = setInterval(() => console.error(`${started} of ${count} writes`), 60_000);
+  async function heartbeat(worker: number): Promise<void> {
+    for (let i = 0; i < beats; i++) await put((value) => store.beat(worker, value));
+  }
+  let counter = 0;
+  async function increment(): Promise<void> {
+    while (counter < count - heartbeats) {
+      const member = Math.floor(counter++ / TURN) % 2;
+      await put((value) => store.count(member, value));
+    }
+  }
+  const progress = setInterval(() => console.error(`${written} of ${count} writes`), 60_000);
   const cpu = cpuOf(store.processes());
   const ms = await timed(async () => {
     await Promise.all([
-      ...Array.from({ length: HEARTBEATS }, (_, i) =>
-        client('heartbeats', (value) => store.beat(i, value)),
-      ),
-      ...Array.from({ length: counterClients }, (_, i) =>
-        client('counter', (value) => store.count(i % 2, value)),
-      ),
+      ...Array.from({ length: HEARTBEATS }, (_, worker) => heartbeat(worker)),
+      ...Array.from({ length: COUNTER_CLIENTS }, increment),
     ]);
   }).finally(() => clearInterval(progress));
   const cpu_ms_each = round((cpuOf(store.processes()) - cpu) / count);
-  return { ...done, per_second: round((1_000 * count) / ms, 0), cpu_ms_each, retries };
+  return { heartbeats, counter, per_second: round((1_000 * count) / ms, 0), cpu_ms_each, retries };
 }
 
 /** The ballast of bzzz is a file that only reserves space. */
