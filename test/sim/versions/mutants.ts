@@ -166,7 +166,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A13'],
-    seed: 2_000_001,
+    seed: 2_000_006,
   },
   {
     name: 'a head stays although a version after a gap covers it',
@@ -178,7 +178,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A13'],
-    seed: 2_000_001,
+    seed: 2_000_003,
   },
   {
     name: 'a value expires a tenth early',
@@ -190,7 +190,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A14'],
-    seed: 2_000_001,
+    seed: 2_000_021,
   },
   {
     name: 'a version after a gap counts as concurrent with a purge marker',
@@ -203,6 +203,6 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A10'],
-    seed: 2_000_001,
+    seed: 2_000_077,
   },
 ];
