@@ -15,7 +15,7 @@ import type { Sweeper } from './sweep.ts';
 /** One deleted row in this many is measured. A prime, so that it visits every kind of row. */
 const SAMPLE_EVERY = 61;
 const GARBAGE_SHARE = 1 / 4;
-const MIN_GARBAGE_BYTES = 262_144;
+const MIN_GARBAGE_BYTES = 65_536;
 /** Every compaction also rewrites LevelDB's top levels, which hold about this much of any namespace. */
 const TOP_LEVELS_BYTES = 16 * 2 ** 20;
 /** A compaction cannot be aborted, so it is split into steps with about this much garbage each. */

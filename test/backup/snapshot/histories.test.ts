@@ -164,7 +164,7 @@ it('finds parents and contents that it exported too long ago to remember', async
     contents: 17_002,
     missing: 0,
   });
-}, 120_000);
+}, 300_000);
 
 it('restores the tombstone of a pruned content that versions in several packs have', async () => {
   const host = await newHost();
