@@ -265,6 +265,8 @@ async function measure(store: Store, file: string): Promise<Costs> {
   return Object.fromEntries(Object.entries(costs).map(([name, value]) => [name, round(value)]));
 }
 
+// Exiting kills the daemons.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130));
 let met = true;
 for (const system of systems) {
   if (system === 'etcd' && etcdVersion() === undefined) {

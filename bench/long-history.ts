@@ -1,14 +1,15 @@
 /**
  * Seeds three hosts with a history of 2 million versions of one file (`--versions 2000000`), and starts
  * their daemons with a heap of 256 MB (`--heap-mb 256`). It then saves a snapshot, compacts the file
- * to half, and purges the rest (`--only snapshot,compact,purge`), while a client signs five times
- * a second. Each step reports its time, the daemons' CPU time and peak memory, and the signatures.
+ * to half, and purges the rest (`--only snapshot,compact,purge`), while a client keeps
+ * signing. Each step reports its time, the daemons' CPU time and peak memory, and the signatures.
  * Exits with 1 if a step or a signature fails, or a daemon exits.
  * The full size needs about 6 GB of memory for seeding, and 10 GB of disk.
  */
 import { randomUUID } from 'node:crypto';
 import { rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import type { ClusterId } from '../src/base/brands.ts';
 import { assert, errorText } from '../src/base/errors.ts';
@@ -35,7 +36,7 @@ const heapMb = whole('heap-mb', 64);
 const steps = someOf('only', values.only, ['snapshot', 'compact', 'purge']);
 const address = addressOfPath('bench/history');
 const STEP_MS = 3_600_000;
-const SIGN_EVERY_MS = 200;
+const PAUSE_MS = 200;
 
 const seconds = (ms: number): number => round(ms / 1_000, 1);
 
@@ -82,26 +83,28 @@ const STEPS: Readonly<Record<(typeof steps)[number], () => Promise<object>>> = {
 async function measure(step: keyof typeof STEPS): Promise<boolean> {
   const failures: Record<string, number> = {};
   const latencies: number[] = [];
-  const requests: Promise<unknown>[] = [];
   let anonymous = 0;
   // This resets the kernel's record of the peak.
   for (const { pid } of nodes) writeFileSync(`/proc/${pid}/clear_refs`, '5');
-  const timer = setInterval(() => {
-    const host = cluster.node(requests.length % nodes.length);
-    const request = { key: 'signer', message: randomUUID(), encoding: 'utf8' };
-    requests.push(
-      timed(() => host.post('/v1/sign', request)).then(
+  let isRunning = true;
+  const signing = (async () => {
+    for (let n = 0; isRunning; n++, await sleep(PAUSE_MS)) {
+      const request = { key: 'signer', message: randomUUID(), encoding: 'utf8' };
+      await timed(() => cluster.node(n % nodes.length).post('/v1/sign', request)).then(
         (ms) => latencies.push(ms),
         ({ code = 'unknown' }) => (failures[code] = (failures[code] ?? 0) + 1),
-      ),
-    );
+      );
+    }
+  })();
+  const timer = setInterval(() => {
     anonymous = Math.max(anonymous, ...nodes.filter(({ running }) => running).map(anonymousMb));
-  }, SIGN_EVERY_MS);
+  }, PAUSE_MS);
   const [begin, cpu] = [performance.now(), cpuOf(nodes)];
   const result = await STEPS[step]().catch((thrown) => ({ error: errorText(thrown) }));
   const elapsedMs = performance.now() - begin;
   clearInterval(timer);
-  await Promise.all(requests);
+  isRunning = false;
+  await signing;
   const exited = nodes.filter(({ running }) => !running).map(({ name }) => name);
   report('long-history', {
     step,
@@ -119,9 +122,11 @@ async function measure(step: keyof typeof STEPS): Promise<boolean> {
     failed_signatures: failures,
   });
   assert(exited.length === 0, 'all daemons are running');
-  return !('error' in result) && latencies.length === requests.length;
+  return !('error' in result) && Object.keys(failures).length === 0;
 }
 
+// Exiting kills the daemons.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130));
 let met = true;
 try {
   const { clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/status');
