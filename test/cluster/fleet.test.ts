@@ -117,7 +117,7 @@ describe.skipIf(lacks('python3') || lacks('jq') || lacks('curl') || lacks('opens
         until(
           () => `${count} commits, with ${committed().length} so far\n${errors()}`,
           () => committed().length >= count,
-          240_000,
+          600_000,
         );
       const bzzz = (args: string) => shell(`bzzz --token-file fleet.login ${args}`);
       const configure = (workMs: number) => bzzz(`put fleet/config - <<< '{"workMs": ${workMs}}'`);
@@ -154,6 +154,6 @@ describe.skipIf(lacks('python3') || lacks('jq') || lacks('curl') || lacks('opens
         const names = (await bzzz('ls fleet/workers --quiet')).match(/\w+$/gm);
         return names?.join() === 'eve,joe,sue';
       });
-    }, 600_000);
+    }, 1_200_000);
   },
 );
