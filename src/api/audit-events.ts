@@ -48,6 +48,7 @@ const AUDITED_FIELDS: readonly string[] = [
   'hosts',
   'ttlMs',
   'keep',
+  'values',
   'voters',
   'cluster',
   'nodeName',

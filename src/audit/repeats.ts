@@ -38,7 +38,9 @@ export class Repeats {
     report: Series['report'],
   ): boolean {
     if (address === undefined || address.length > LIMITS.addressBytes) return true;
-    const key = JSON.stringify([actor, details?.user, action, address, outcome, details?.code]);
+    // These options change what a request drops or reveals.
+    const { user, code, keep, ttlMs, values } = details ?? {};
+    const key = JSON.stringify([actor, user, action, address, outcome, code, keep, ttlMs, values]);
     if (!this.#series.has(key) && this.#series.size >= MAX_SERIES) return true;
     const series = this.#series.getOrInsert(key, { written: 0, suppressed: 0 });
     this.#schedule();

@@ -57,6 +57,8 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   'comes from an identity provider': ['src/auth/oidc/'],
   'stays on the disk of its host': [
     'src/access/replication/store.ts',
+    'src/ucxl/versions/store/histories.ts',
+    'src/ucxl/versions/store/legacy.ts',
     'src/roster/endorsements.ts approvalsCodec',
     'src/roster/invitation-approvals.ts',
     'src/dht/blocks/store.ts',

@@ -65,6 +65,8 @@ export async function importFiles(
   store.onAdded(({ pin }, n) => pin !== null && offsets.set(pin, n));
   /** A content directly precedes its first version, which can be in the next pack. */
   let prunedBefore: readonly string[] = [];
+  /** Compaction records that precede the versions that they kept. */
+  const early: Version[] = [];
   for await (const items of importBlocks(root.sub('blocks'), entries, deps)) {
     for (const item of items) await importDhtRows(root, item, deps);
     const small = items.filter((item) => item.t === 'small');
@@ -73,7 +75,7 @@ export async function importFiles(
       new Map(small.map(({ bytes, by }) => [contentPin(bytes), by])),
     );
     offsets.clear();
-    await importVersions(store, items, clusterId);
+    early.push(...(await importVersions(store, items, clusterId)));
     const prunedHere = items.flatMap((item) => (item.t === 'pruned' ? item.pin : []));
     const pruned = new Set([...prunedBefore, ...prunedHere]);
     prunedBefore = prunedHere;
@@ -87,15 +89,18 @@ export async function importFiles(
     const tombstones = new Map([...offsets].filter((_, i) => isPruned[i]));
     await contents.drop([...tombstones.keys()], tombstones);
   }
+  // One that is still early is ahead of every saved version, so it has dropped none.
+  await store.add(early);
   // Any synced write makes the earlier ones durable.
   await kv.del('~sync', { sync: true });
 }
 
+/** @returns the compaction records that must be added later. */
 async function importVersions(
   store: VersionStore,
   items: readonly FileItem[],
   clusterId: ClusterId,
-): Promise<void> {
+): Promise<readonly Version[]> {
   const versions: Version[] = [];
   for (const { bytes, floor } of items.filter((item) => item.t === 'version')) {
     const version = openVersion(clusterId, bytes);
@@ -104,10 +109,13 @@ async function importVersions(
       store.noteGaps({ parents: version.parents, floors: statement ? [statement] : [] });
     versions.push(version);
   }
-  for (const admission of await store.add(versions)) {
+  const admissions = await store.add(versions);
+  for (const admission of admissions)
     if (admission.state === 'refused') throw invalidFiles(admission.reason.message);
-    if (admission.state === 'early') throw invalidFiles('a version lacks a parent');
-  }
+  const early = versions.filter((_, i) => admissions[i]?.state === 'early');
+  if (early.some(({ isCompaction }) => !isCompaction))
+    throw invalidFiles('a version lacks a parent');
+  return early;
 }
 
 /** Stores the blocks, and yields the packs. */

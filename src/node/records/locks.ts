@@ -10,6 +10,7 @@
  */
 import { z } from 'zod';
 import { taggedHashHex, utf8Bytes } from '../../base/bytes.ts';
+import { wireObject } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause, Wakeup } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -42,7 +43,7 @@ export interface Lease {
 const LOCK_TYPE = 'application/vnd.bzzz.lock+json';
 const MAX_CONTENT_BYTES = 1_024;
 /** The content of a held lock. Renewals repeat it, so they share one pin. */
-const holderSchema = z.object({ ownerHash: z.string(), token: z.int() });
+const holderSchema = wireObject({ ownerHash: z.string(), token: z.int() });
 type Holder = z.infer<typeof holderSchema> & { readonly ttlMs: number };
 
 /** The latest version of a lock's address. Version 0 means that it was never written. */
@@ -232,8 +233,8 @@ export class Locks {
     return { address: at, token, ttlMs, waitedMs };
   }
 
-  #free(at: string, { by }: LockCall, version: number) {
-    return this.#deps.addresses.removeVersion(at, conditionOf(version, by));
+  #free(at: string, { by, isVisible }: LockCall, version: number) {
+    return this.#deps.addresses.removeVersion(at, { ...conditionOf(version, by), isVisible });
   }
 }
 

@@ -10,6 +10,7 @@ import { sizeText } from '../../base/size-text.ts';
 import type { Room } from '../../dht/peer-space.ts';
 import type { Address } from '../address.ts';
 import { parseSeries } from '../parse.ts';
+import { KEEP_ALL, keptCount } from './store/floor.ts';
 import type { Size } from './store/histories.ts';
 import { fairUseError, MAKE_ROOM } from './store/quota.ts';
 import type { AddressSize, VersionStore } from './store/store.ts';
@@ -46,15 +47,19 @@ export class QuotaErrors {
    * The store applies this rule to records and small contents. Large content is stored before its version.
    * @throws TOO_LARGE.
    */
-  async requireFairUseOfLarge(at: string, user: string | undefined): Promise<void> {
+  async requireFairUseOfLarge(at: string, size: number, user: string | undefined): Promise<void> {
     const { store, largeSpace } = this.#deps;
     const space = largeSpace?.();
     // A full store has its own error, and still accepts a copy of existing content.
     if (space === undefined || Math.min(space.quota, space.capacity) <= 0) return;
+    const history = await store.history(at);
+    const { versions, large, floor } = history;
+    // The write replaces a version of about its size.
+    if (versions >= keptCount(floor?.keep ?? KEEP_ALL) && size * versions <= large) return;
     const check = (kind: 'address' | 'user', who: string, { large }: Size) =>
       fairUseError(kind, who, Math.min(large, space.used), space);
     const error =
-      check('address', at, await store.history(at)) ??
+      check('address', at, history) ??
       (user === undefined
         ? undefined
         : check('user', `user ${user}`, await store.sizeOfUser(user)));

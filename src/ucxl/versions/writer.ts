@@ -76,6 +76,7 @@ export interface VersionWriterDeps {
     | 'proposer'
     | 'catchUp'
     | 'isVoteEnough'
+    | 'requireFloors'
     | 'beginWrite'
     | 'promptPeers'
     | 'syncPeers'
@@ -308,7 +309,7 @@ export class VersionWriter {
     const { pin, content, request } = input;
     return peerSpace?.admit(needsOf(content), options.require, async ({ kind, reason }) => {
       // Members keep a reserve. A disk without room for replicas may have room for a deletion.
-      if (pin === null || (reason !== 'disk' && (await this.#replacesOlder(at, options))))
+      if (pin === null || (reason !== 'disk' && (await this.#replacesOlder(at, input, options))))
         return true;
       if ((await this.earlierAttempt(request, at, input)) !== undefined) return true;
       return kind === 'small' && pin !== null && contents.has(pin);
@@ -316,10 +317,9 @@ export class VersionWriter {
   }
 
   /** Whether a version that is written now drops an older one. */
-  async #replacesOlder(at: string, options: WriteOptions): Promise<boolean> {
-    const state = await this.#stateOf(at);
-    const floor = floorOfWrite(state, options);
-    return floor !== undefined && isExempt({ pin: '', floor }, state.floor);
+  async #replacesOlder(at: string, input: VersionInput, options: WriteOptions): Promise<boolean> {
+    const floor = floorOfWrite(await this.#stateOf(at), options);
+    return floor !== undefined && isExempt({ ...input, floor }, await this.#deps.store.history(at));
   }
 
   async #commit(at: string, input: VersionInput, options: WriteOptions): Promise<Committed> {
@@ -373,7 +373,7 @@ export class VersionWriter {
   async #requireStorable(version: Version, { content }: VersionInput): Promise<void> {
     const { store, contents } = this.#deps;
     const { at, pin, author } = version;
-    const exempt = isExempt(version, await store.floorOf(at));
+    const exempt = isExempt(version, await store.history(at));
     if (pin !== null && content && !(await contents.accepts(pin, content, author, exempt)))
       throw contents.quotaError(author);
     const admission = await store.check(version, 'own');
@@ -388,6 +388,8 @@ export class VersionWriter {
     const before = await this.requireSameWrite(input.request, at, input);
     if (before !== undefined) return { version: before, isNew: false };
     requireConditions(at, heads, options);
+    // The successor of a value that expires must drop it.
+    if (heads[0]?.ttlMs !== undefined) await this.#deps.exchange.requireFloors();
     const floor = floorOfWrite(state, options);
     this.#countWrite();
     const parents = await this.#withMarkers(at, heads);

@@ -246,7 +246,7 @@ export class Ledger {
       (prefix) => [prefix, none] as const,
     );
     for (const [prefix, names] of [...Object.entries(allowed), ...empty]) {
-      // A crash between a deletion and `afterDelete` leaves these.
+      // A crash between a deletion and `beforeDelete` leaves these.
       if (/^z.[vp]/.test(prefix) && this.#world.crashes > 0) continue;
       const key = disk.keys(prefix).find((one) => !names.has(one.slice(prefix.length)));
       if (key !== undefined) this.#fail(`${name} still has the row ${key}`);

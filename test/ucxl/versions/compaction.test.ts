@@ -7,11 +7,22 @@ import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
 import { Compactor } from '../../../src/ucxl/versions/erase/compactor.ts';
 import { Expiry } from '../../../src/ucxl/versions/erase/expiry.ts';
+import type { Floor } from '../../../src/ucxl/versions/store/floor.ts';
+import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
 import { decodeFeedPage, encodeFeedPage, TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import type { VersionPutOptions } from '../../../src/ucxl/versions/versions.ts';
+import { DELETION } from '../../../src/ucxl/versions/writer.ts';
 import { quietLogger as log } from '../../support/world.ts';
 import { errorOf, MemoryStore, rules } from '../support.ts';
-import { numbersOn, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
+import {
+  CLUSTER,
+  numbersOn,
+  PAGE,
+  putText,
+  type TestHost,
+  TestLan,
+  versionsOf,
+} from './support.ts';
 
 const QUORUM = { require: 'quorum' } as const;
 const OTHER = PAGE.replace('page', 'other');
@@ -111,7 +122,11 @@ describe('keep', () => {
     const { lan, a } = await cluster();
     const [own, announced] = [pinOf('own'), pinOf('announced')];
     for (const pin of [own, announced, pinOf('last')])
-      await a.writer.write(parseSeries(PAGE), { pin, size: 100_000, type: 'a/b' }, { keep: 1 });
+      await a.writer.write(
+        parseSeries(PAGE),
+        { pin, size: 100_000, type: 'a/b' },
+        { keep: 1, mayDrop: true },
+      );
     await a.contents.setForVersions(own, true);
     const unpinned: string[] = [];
     for (const isStoring of [true, false]) {
@@ -124,6 +139,8 @@ describe('keep', () => {
 
   it('is lowered for an existing history only with permission', async () => {
     const { a, api } = await cluster();
+    const offline = () => api(a).put('one', { keep: 5, require: 'local' });
+    expect((await errorOf(offline)).code).toBe('UNAUTHORISED');
     await api(a).put('one', { keep: 5 });
     await api(a).put('two', { keep: 6 });
     expect((await errorOf(() => api(a).put('three', { keep: 1 }))).code).toBe('UNAUTHORISED');
@@ -139,6 +156,23 @@ describe('keep', () => {
     await lan.syncAll();
     const error = await errorOf(() => api(a).put('one', { keep: 5 }));
     expect([error.code, error.why]).toEqual(['BUSY', expect.stringContaining(c.signer.peerId)]);
+  });
+
+  it('goes on when such a member appears later, so that locks are still renewed', async () => {
+    const { a, c, api } = await cluster();
+    await api(a).put('one', { ttlMs: 5_000 });
+    await a.exchange.rules.note(c.signer.peerId, undefined);
+    expect((await api(a).put('two', { ttlMs: 5_000 })).version).toBe(2);
+  });
+
+  it('reports a flush that a snapshot has held back', async () => {
+    const { a } = await cluster();
+    await write([a], 2, { keep: 1 });
+    {
+      using _ = a.store.holdDrops();
+      expect([await a.compactor.flush(), a.store.count]).toEqual([false, 2]);
+    }
+    expect([await a.compactor.flush(), a.store.count]).toEqual([true, 1]);
   });
 
   it('never answers a retry with CONFLICT if its version was dropped', async () => {
@@ -235,6 +269,38 @@ describe('compact', () => {
     await a.compactor.flush();
     expect([await numbersOn(a), await a.contents.has(pinOf('a 1'))]).toEqual([[300], true]);
     expect(await a.contents.has(pinOf('a 2'))).toBe(false);
+  });
+});
+
+describe('a faulty member', () => {
+  const record = ({ signer }: TestHost, seq: number, marks: Floor['marks'], revision = 0) =>
+    signVersion(signer, CLUSTER, {
+      ...DELETION,
+      at: PAGE,
+      seq,
+      parents: [],
+      timeMs: 0,
+      isCompaction: true,
+      floor: { marks, keep: 0, revision },
+    });
+
+  it('cannot block an address with many compaction records', async () => {
+    const { a, c, api } = await cluster();
+    await write([a], 3);
+    await a.store.add(Array.from({ length: 300 }, (_, n) => record(c, 3, [[`${n}`, 1, 0]])));
+    expect(a.store.count).toBe(3 + 64);
+    expect(await api(a).compact(1)).toMatchObject({ first: 3 });
+    await a.compactor.flush();
+    expect(await numbersOn(a)).toEqual([3]);
+  });
+
+  it('cannot drop versions that are written later', async () => {
+    const { a, c } = await cluster();
+    await write([a], 1);
+    await a.store.add([record(c, 1e15, [['', 1e15 - 1, 9e15]])]);
+    await write([a], 2);
+    await a.compactor.flush();
+    expect(await numbersOn(a)).toEqual([1, 2, 3]);
   });
 });
 
@@ -411,6 +477,8 @@ describe.each([{ maxBytes: 100_000 }, { maxContentBytes: 30_000 }])(
       await fill((n) => put(`text ${n}`));
       await fill((n) => put(`more ${n}`, {}, `${OTHER}${n}`));
       await put('the same owner', { ttlMs: 5_000 }, lock);
+      const larger = () => put('x'.repeat(2_000), { ttlMs: 5_000 }, lock);
+      expect((await errorOf(larger)).code).toBe('TOO_LARGE');
       for (const at of [lock, `${OTHER}0`]) await remove(at);
       await versions.purge(parseConcrete(`${OTHER}1`), QUORUM);
       await compact(1);

@@ -62,6 +62,26 @@ it('drops nothing while one member keeps all versions, even if that member is of
   expect(await numbersOn(a)).toEqual([1, 2, 3]);
 });
 
+it('keeps a young write that was made offline on an old version', async () => {
+  const rule = { keep: 1, ageMs: DAY };
+  const { lan, a } = await cluster([rule, rule, rule]);
+  const c = lan.hosts[2]!;
+  await write(a, 1);
+  lan.cut = (from, to) => [from, to].includes(c.signer.peerId);
+  await write(a, 4);
+  lan.clock.advance(DAY + 1);
+  await applyPolicy(lan, a);
+  await putText(c, 'offline');
+  lan.cut = () => false;
+  for (let round = 0; round < 2; round++) {
+    await lan.syncAll();
+    await c.compactor.flush();
+  }
+  await write(a, 1);
+  await applyPolicy(lan, a);
+  expect(await numbersOn(a)).toEqual([2, 5, 6]);
+});
+
 it('leaves an address with its own setting alone', async () => {
   const { lan, a } = await cluster([{ keep: 1, ageMs: 1 }]);
   await write(a, 3, { keep: 'all' });

@@ -321,7 +321,7 @@ export function putText(
   const pin = contentCid(content).toString();
   const version = { pin, size: content.length, type: 'text/plain', content };
   const withRequest = request === undefined ? version : { ...version, request };
-  return writer.write(parseSeries(at), withRequest, options);
+  return writer.write(parseSeries(at), withRequest, { mayDrop: true, ...options });
 }
 
 /** Creates `Versions` for a host, wired as in a real node. */

@@ -4,6 +4,7 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import type { Acknowledgement } from '../../../dht/store.ts';
 import {
   below,
   type Floor,
@@ -23,6 +24,7 @@ export interface Keeping {
   readonly ttlMs?: number;
   /** Whether the caller may lower `keep` at an address that has a history. */
   readonly mayDrop?: boolean;
+  readonly require?: Acknowledgement;
 }
 
 export interface AddressState {
@@ -44,7 +46,9 @@ export function floorOfWrite(state: AddressState, options: Keeping): Floor | und
   const { at, seen, heads } = state;
   const floor = withKeep(state, options);
   const seq = 1 + (heads[0]?.seq ?? 0);
-  const onlyExpire = heads.every(({ pin, ttlMs }) => pin === null || ttlMs !== undefined);
+  const onlyExpire = heads.every(
+    (head) => head.ttlMs !== undefined || isOnlyDeletion(head, head.floor),
+  );
   const followsExpiring = onlyExpire && heads[0]?.ttlMs !== undefined;
   if (options.ttlMs !== undefined && floor?.keep !== 1 && !followsExpiring && hasHistory(state)) {
     throw new BzzzError('BAD_REQUEST', `${at} has versions that do not expire`, {
@@ -74,19 +78,33 @@ const raise = (floor: Floor, seen: Vector, first: number, seq: number): Floor =>
   marks: below(mergeVectors(floor.marks, below(seen, first)), seq),
 });
 
+const isOnlyDeletion = ({ pin, seq }: Version, floor: Floor | undefined): boolean =>
+  pin === null && firstKept(floor) >= seq;
+
 /** Whether the address has anything but the deletion that ended its last value. */
 function hasHistory({ floor, heads }: AddressState): boolean {
-  const [latest] = heads;
-  if (latest === undefined) return false;
-  return heads.some(({ pin }) => pin !== null) || firstKept(floor) < latest.seq;
+  return !heads.every((head) => isOnlyDeletion(head, heads.length === 1 ? floor : head.floor));
 }
 
-function withKeep(state: AddressState, { keep: given, mayDrop }: Keeping): Floor | undefined {
+function withKeep(
+  state: AddressState,
+  { keep: given, mayDrop, require: required }: Keeping,
+): Floor | undefined {
   const { at, floor } = state;
   if (given === undefined) return floor;
   const keep = given === 'all' ? KEEP_ALL : given;
   const { keep: before, revision, marks } = floor ?? NO_FLOOR;
   if (revision > 0 && keep === before) return floor;
+  if (keep !== KEEP_ALL && mayDrop !== true && required !== 'quorum') {
+    throw new BzzzError(
+      'UNAUTHORISED',
+      `cannot set the number of versions that ${at} keeps without a quorum`,
+      {
+        why: 'other hosts may have a history that this would drop, which needs the permission operate',
+        hint: 'use --ack quorum',
+      },
+    );
+  }
   if (keptCount(keep) < keptCount(before) && mayDrop !== true && hasHistory(state)) {
     const now = before === KEEP_ALL ? 'all versions' : `${before} versions`;
     throw new BzzzError('UNAUTHORISED', `cannot lower the number of versions that ${at} keeps`, {

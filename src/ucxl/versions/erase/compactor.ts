@@ -17,7 +17,7 @@ import type { Version } from '../store/version.ts';
 import type { Purges } from './purges.ts';
 
 /** Large contents. Only the host that uploaded one may unpin it, which lets all hosts delete it. */
-export interface LargeContents {
+interface LargeContents {
   /** Whether this host has a statement that keeps the content. */
   readonly isWanted: (pin: string) => boolean;
   readonly unpin: (pin: string) => Promise<unknown>;
@@ -28,7 +28,7 @@ export interface LargeContents {
 export interface CompactorDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: VersionStore;
   readonly contents: Pick<ContentStore, 'usage' | 'isForVersions' | 'setForVersions'>;
-  readonly purges: Pick<Purges, 'beforeDrop' | 'afterDelete'>;
+  readonly purges: Pick<Purges, 'beforeDrop' | 'beforeDelete'>;
   readonly large: LargeContents;
   readonly reserve?: Pick<DiskReserve, 'prepareDeletion'> | undefined;
   /** Yields to the event loop. */
@@ -36,7 +36,7 @@ export interface CompactorDeps extends Pick<Env, 'clock' | 'log'> {
 }
 
 /** How long a dropped version waits for its deletion. It outlasts a client's retries. */
-export const GRACE_MS = 60_000;
+const GRACE_MS = 60_000;
 /** The most dropped versions that wait. */
 const MAX_WAITING = 16_384;
 /** Lets the drops of several writes share a commit. */
@@ -45,12 +45,16 @@ const DROP_DELAY_MS = 200;
 const DELETE_DELAY_MS = 5_000;
 const RETRY_MS = 5_000;
 const BATCH_SIZE = 256;
+/** Bounds how long a write waits for room. */
+const HURRIED_BATCHES = 8;
 
 /** Works in the background between `start` and `stop`. */
 export class Compactor {
   readonly #deps: CompactorDeps;
   readonly #task: Task;
   readonly #steps = new SerialQueue();
+  /** The number of steps that could not do all their work. */
+  #heldBack = 0;
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
@@ -59,7 +63,7 @@ export class Compactor {
       while (await sleep(DROP_DELAY_MS)) {
         try {
           await store.indexed(signal);
-          while (!signal.aborted && (await this.#step(this.#isNearlyFull ? 0 : GRACE_MS)));
+          while (!signal.aborted && (await this.#step(this.#graceMs)));
           const { oldestMs = Infinity, isHeld } = store.drops;
           const dueInMs = Math.max(0, oldestMs + GRACE_MS - clock.now());
           await wait(isHeld ? undefined : dueInMs + DELETE_DELAY_MS);
@@ -84,16 +88,27 @@ export class Compactor {
 
   /**
    * Drops and deletes now, without the grace period.
-   * @param maxBatches bounds the wait. The rest follows in the background.
+   * @returns false if a snapshot or an upload has held back some of the work.
    * @throws DISK_FAILED.
    */
-  async flush(maxBatches = Infinity): Promise<void> {
+  async flush(): Promise<boolean> {
     await this.#deps.store.indexed();
-    for (let n = 0; n < maxBatches && (await this.#step(0)); n++);
+    const before = this.#heldBack;
+    while (await this.#step(0));
+    return this.#heldBack === before;
   }
 
-  get #isNearlyFull(): boolean {
-    return this.#deps.contents.usage.part >= NEARLY_FULL;
+  /**
+   * Does some of the background work now, for a write that needs room.
+   * @throws DISK_FAILED.
+   */
+  async hurry(): Promise<void> {
+    for (let n = 0; n < HURRIED_BATCHES && (await this.#step(this.#graceMs)); n++);
+  }
+
+  /** Only contents wait for their deletion, so a lack of room for records does not shorten the wait. */
+  get #graceMs(): number {
+    return this.#deps.contents.usage.part >= NEARLY_FULL ? 0 : GRACE_MS;
   }
 
   /** @returns whether there is more to do. */
@@ -101,7 +116,11 @@ export class Compactor {
     const { store, purges, clock, nextTurn } = this.#deps;
     const { drops } = store;
     return this.#steps.run(async () => {
-      if (drops.isHeld) return false;
+      const holds = drops.holdCount;
+      if (drops.isHeld) {
+        this.#heldBack++;
+        return false;
+      }
       const batch = drops.hasDue ? await drops.nextBatch(BATCH_SIZE) : undefined;
       if (batch?.versions.length) await purges.beforeDrop(batch.versions);
       await batch?.commit();
@@ -110,7 +129,11 @@ export class Compactor {
       for (const version of expired)
         if (await this.#release(version)) deleted.push(version);
         else drops.postpone(version);
-      if (deleted.length > 0 && (await drops.delete(deleted))) await purges.afterDelete(deleted);
+      if (deleted.length > 0) {
+        await purges.beforeDelete(deleted);
+        await drops.delete(deleted);
+      }
+      if (deleted.length < expired.length || drops.holdCount !== holds) this.#heldBack++;
       await nextTurn();
       return batch?.isFull === true || deleted.length === 2 * BATCH_SIZE;
     });

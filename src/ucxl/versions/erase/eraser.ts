@@ -35,7 +35,7 @@ export interface EraserDeps extends Pick<Env, 'clock' | 'log'> {
   readonly contents: Pick<ContentStore, 'drop'>;
   readonly copies: OtherCopies;
   /** Deletes all versions that floors cover, without their grace period. */
-  readonly flush?: () => Promise<void>;
+  readonly flush?: () => Promise<boolean>;
   readonly reserve?: Pick<DiskReserve, 'prepareDeletion' | 'onRecovered'> | undefined;
 }
 
@@ -62,9 +62,9 @@ export class Eraser {
       for (let failures = 0; !signal.aborted;) {
         try {
           if (failures > 0) await deps.reserve?.prepareDeletion();
-          await this.#round(signal);
+          const isDone = await this.#round(signal);
           failures = 0;
-          await wait();
+          await wait(isDone ? undefined : RETRY_MS.first);
         } catch (thrown) {
           const fields = { error: errorText(thrown), hint: CHECK_DISK };
           deps.log.warn(fields, 'failed to erase purged content; retrying');
@@ -129,11 +129,12 @@ export class Eraser {
     await purges.expectCopy(pin);
   }
 
-  async #round(signal: AbortSignal): Promise<void> {
+  /** @returns false if dropped versions could not be deleted yet. */
+  async #round(signal: AbortSignal): Promise<boolean> {
     const { purges, copies, reserve, flush } = this.#deps;
     // A long history takes minutes, and must not delay a shutdown.
     await unlessAborted(purges.settle(), signal);
-    if (signal.aborted) return;
+    if (signal.aborted) return true;
     for await (const page of purges.unerased()) {
       const deleted: Revoked[] = [];
       for (let at = 0; at < page.length && !signal.aborted; at += BATCH_SIZE) {
@@ -142,14 +143,15 @@ export class Eraser {
           ...(await this.#deletions.run(() => this.#delete(page.slice(at, at + BATCH_SIZE)))),
         );
       }
-      if (signal.aborted) return;
+      if (signal.aborted) return true;
       if (deleted.length === 0) continue;
       await copies.sweep(deleted);
       await purges.markErased(deleted);
     }
-    await purges.sweepDropped(async () => {
-      await flush?.();
+    return purges.sweepDropped(async () => {
+      if ((await flush?.()) === false) return false;
       await copies.sweep('all');
+      return true;
     });
   }
 

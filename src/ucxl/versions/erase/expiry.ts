@@ -11,6 +11,7 @@ import type { VersionId } from '../../../base/brands.ts';
 import { errorText, toBzzzError } from '../../../base/errors.ts';
 import type { Cancel, Env } from '../../../base/ports.ts';
 import { Task } from '../../../base/task.ts';
+import { isShared } from '../../agents.ts';
 import { parseSeries } from '../../parse.ts';
 import { latestVersion } from '../store/mainline.ts';
 import type { VersionStore } from '../store/store.ts';
@@ -101,7 +102,8 @@ export class Expiry {
     const known = this.#values.get(at);
     if (known !== undefined && byRank(known, { id, seq }) <= 0) return;
     this.#forget(at);
-    if (ttlMs === undefined) return;
+    // Only a faulty host writes a time to live where no other host could end it.
+    if (ttlMs === undefined || !isShared(parseSeries(at))) return;
     this.#values.set(at, { at, id, seq, pin, cancel: () => {} });
     this.#queueAfter(at, Math.ceil(ttlMs * DRIFT));
   }

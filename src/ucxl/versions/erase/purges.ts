@@ -463,7 +463,7 @@ export class Purges {
   }
 
   /** Removes the rows of deleted versions. A content keeps its rows until it is erased. */
-  async afterDelete(versions: readonly Version[]): Promise<void> {
+  async beforeDelete(versions: readonly Version[]): Promise<void> {
     if (this.#addresses.size === 0) return;
     const { kv, store } = this.#deps;
     const rowsOf = async (pin: string): Promise<readonly KeyValueOp[]> => {
@@ -485,14 +485,15 @@ export class Purges {
    * Runs `sweep` if a purge covers versions that were dropped before it. Their contents are unknown,
    * and may remain in the database's files.
    */
-  async sweepDropped(sweep: () => Promise<void>): Promise<void> {
+  async sweepDropped(sweep: () => Promise<boolean>): Promise<boolean> {
     const due = this.#sweepsDue;
-    if (due === 0) return;
-    await sweep();
+    if (due === 0) return true;
+    if (!(await sweep())) return false;
     await this.#queue.run(async () => {
       if (this.#sweepsDue === due) await this.#deps.kv.del(keys.sweep);
       this.#sweepsDue -= due;
     });
+    return true;
   }
 
   /** Returns the marker that purged a version, or undefined if it is not purged. */

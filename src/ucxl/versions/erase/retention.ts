@@ -11,7 +11,7 @@ import { SingleFlight } from '../../../base/single-flight.ts';
 import { Task } from '../../../base/task.ts';
 import { parseSeries } from '../../parse.ts';
 import type { ContentStore } from '../store/content-store.ts';
-import { firstKept } from '../store/floor.ts';
+import { covers, firstKept } from '../store/floor.ts';
 import type { History } from '../store/histories.ts';
 import { NEARLY_FULL } from '../store/quota.ts';
 import type { VersionStore } from '../store/store.ts';
@@ -21,7 +21,7 @@ import type { MemberRules, RetentionRule } from './member-rules.ts';
 export interface RetentionDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: VersionStore;
   readonly contents: Pick<ContentStore, 'usage'>;
-  readonly compactor: Pick<Compactor, 'flush'>;
+  readonly compactor: Pick<Compactor, 'hurry'>;
   readonly rules: Pick<MemberRules, 'agreed'>;
   /** Returns the Unix time in ms, without the lead of a fast clock. */
   readonly cautiousWallMs: () => number;
@@ -37,8 +37,6 @@ const FIRST_RUN_MS = 10_000;
 const PAUSE_FACTOR = 20;
 /** The addresses that one attempt to make room considers. */
 const LARGEST = 64;
-/** Bounds how long a write waits for room. */
-const FLUSH_BATCHES = 8;
 
 /** Runs periodically between `start` and `stop`. */
 export class VersionRetention {
@@ -86,13 +84,18 @@ export class VersionRetention {
    * @throws the errors of a write.
    */
   async run(signal?: AbortSignal): Promise<RetentionRule | undefined> {
-    const { store, rules, cautiousWallMs } = this.#deps;
+    const { store, rules, cautiousWallMs, log } = this.#deps;
     const rule = await rules.agreed();
     if (rule === undefined || !store.isIndexed) return rule;
     await this.makeRoom();
     for await (const history of store.histories()) {
       if (signal?.aborted) break;
-      await this.#apply(history, rule.keep, cautiousWallMs() - rule.ageMs, signal);
+      await this.#apply(history, rule.keep, cautiousWallMs() - rule.ageMs, signal).catch(
+        (thrown: unknown) => {
+          // One address must not keep the policy from the later ones.
+          log.debug({ at: history.at, error: errorText(thrown) }, 'failed to drop old versions');
+        },
+      );
     }
     return rule;
   }
@@ -108,12 +111,12 @@ export class VersionRetention {
       const startMs = clock.now();
       if (startMs < this.#hopelessUntilMs) return;
       try {
-        if (this.#isNearlyFull) await compactor.flush(FLUSH_BATCHES);
+        if (this.#isNearlyFull) await compactor.hurry();
         const rule = this.#isNearlyFull ? await rules.agreed() : undefined;
         for (const { at } of rule === undefined ? [] : await store.largest(LARGEST)) {
           if (rule === undefined || !this.#isNearlyFull || store.drops.isBehind) break;
           await this.#apply(await store.history(at), rule.keep, undefined);
-          await compactor.flush(FLUSH_BATCHES);
+          await compactor.hurry();
         }
       } finally {
         const pauseMs = this.#isNearlyFull
@@ -126,7 +129,7 @@ export class VersionRetention {
 
   /** @param youngMs versions from this time on are kept. */
   async #apply(
-    { at, versions, floor }: History,
+    { at, versions, floor, swept }: History,
     keep: number,
     youngMs: number | undefined,
     signal?: AbortSignal,
@@ -135,10 +138,12 @@ export class VersionRetention {
     if (versions <= keep || (floor?.revision ?? 0) > 0 || !mayWrite(at)) return;
     const first = firstKept(floor);
     let limit = ((await store.latest(parseSeries(at)))?.seq ?? 0) - keep + 1;
-    for await (const { seq, timeMs } of youngMs === undefined ? [] : store.versionsOf(at, first)) {
+    // A write that was made offline can have a lower number than `first`, and still be young.
+    for await (const version of youngMs === undefined ? [] : store.versionsOf(at, swept)) {
       if (signal?.aborted) return;
-      if (timeMs >= (youngMs ?? 0)) limit = Math.min(limit, seq);
-      if (seq >= limit) break;
+      if (version.timeMs >= (youngMs ?? 0) && !covers(floor, version))
+        limit = Math.min(limit, version.seq);
+      if (version.seq >= limit) break;
     }
     if (limit > first) await dropBelow(at, limit);
   }

@@ -33,7 +33,7 @@ import {
   saveLatest,
   type Totals,
 } from './address-index.ts';
-import { covers, type Floor, firstKept, mergeFloors } from './floor.ts';
+import { below, covers, type Floor, firstKept, mergeFloors } from './floor.ts';
 import { mayLackParent, type ReportedFloor } from './gaps.ts';
 import type { HistoryChanges } from './histories.ts';
 import { indexRequest, readDuplicatesRow } from './request-index.ts';
@@ -73,8 +73,8 @@ export interface AdmissionContext {
   readonly maxSeq: number;
 }
 
-/** Honest hosts leave at most one compaction record each at an address. */
-const MAX_COMPACTIONS = LIMITS.rosterMembers;
+/** The compaction records of one author at an address. The compactor drops all but one of an honest host's. */
+const MAX_COMPACTIONS = 64;
 const EMPTY = new Uint8Array();
 
 /**
@@ -107,7 +107,11 @@ export async function admit(
   const isCovered = !version.isCompaction && isDroppable(floor, version, latest?.seq ?? 0);
   const stated = mergeFloors(floor, version.floor);
   const report = context.reportedFloor(version.at);
-  const reported = mergeFloors(stated, report?.floor);
+  // A floor must never cover numbers that this host has not reached, or it would drop later writes.
+  const reported = mergeFloors(
+    stated,
+    report && { ...report.floor, marks: below(report.floor.marks, version.seq) },
+  );
   const parents =
     isCovered || version.isCompaction ? [] : await loadParents(version, reported, context);
   if (parents === undefined) return { state: 'early' };
@@ -115,12 +119,9 @@ export async function admit(
   const allowed = context.mayWrite(version.author, address);
   if (allowed === undefined) return { state: 'early' };
   if (!allowed) return refused(`${version.author} is not allowed to write to ${version.at}`);
-  if (version.isCompaction) {
-    const { compactions } = await histories.of(version.at);
-    if (version.floor === undefined || version.pin !== null || version.isPurge)
-      return refused(`compaction record from ${version.author} is invalid`);
-    if (compactions.length >= MAX_COMPACTIONS) return { state: 'early' };
-  }
+  const problem =
+    version.isCompaction && (await checkCompaction(version, latest?.seq ?? 0, context));
+  if (problem) return problem;
   const history = await histories.edit(version.at);
   if (isCovered) {
     // Keep the row for a while, because the version may be a peer's head or the parent of one.
@@ -152,6 +153,24 @@ export async function admit(
   if (followsGap || version.isCompaction)
     await removeCoveredHeads(batch, version.at, raised, context);
   return admission;
+}
+
+/** @returns undefined if a compaction record can be added. */
+async function checkCompaction(
+  record: Version,
+  latestSeq: number,
+  context: AdmissionContext,
+): Promise<Admission | undefined> {
+  const { at, author } = record;
+  if (record.floor === undefined || record.pin !== null || record.isPurge)
+    return refused(`compaction record from ${author} is invalid`);
+  if (record.seq > latestSeq) return { state: 'early' };
+  const { compactions } = await context.histories.of(at);
+  if (compactions.length < MAX_COMPACTIONS) return undefined;
+  const stored = await Promise.all(compactions.map((id) => context.version(id)));
+  if (stored.filter((one) => one?.author === author).length < MAX_COMPACTIONS) return undefined;
+  const reason = new BzzzError('BUSY', `${author} has too many unfinished compactions of ${at}`);
+  return { state: 'refused', reason };
 }
 
 /** @returns the parents that are not in a gap, undefined if one is missing, or else a problem. */

@@ -78,6 +78,8 @@ export class Drops {
   /** When each dropped version was dropped or loaded, oldest first. */
   readonly #dropped = new Map<VersionId, number>();
   #holds = 0;
+  /** How often `hold` has been called. */
+  holdCount = 0;
 
   constructor(deps: DropsDeps) {
     this.#deps = deps;
@@ -110,6 +112,7 @@ export class Drops {
   /** Nothing is dropped or deleted until the result is disposed of. */
   hold(): Disposable {
     this.#holds++;
+    this.holdCount++;
     let isHeld = true;
     return {
       [Symbol.dispose]: () => {
@@ -215,13 +218,11 @@ export class Drops {
   }
 
   /**
-   * Deletes dropped versions.
-   * @returns false if they are held.
+   * Deletes dropped versions, unless they are held.
    * @throws DISK_FAILED.
    */
-  async delete(versions: readonly Version[]): Promise<boolean> {
+  async delete(versions: readonly Version[]): Promise<void> {
     const { store, edit } = this.#deps;
-    let isDone = false;
     await edit(async ({ batch, histories }) => {
       if (this.isHeld) return () => {};
       const pins = [...new Set(versions.flatMap(({ pin }) => pin ?? []))];
@@ -236,10 +237,8 @@ export class Drops {
       }
       return () => {
         for (const { id } of versions) this.#dropped.delete(id);
-        isDone = true;
       };
     });
-    return isDone;
   }
 }
 

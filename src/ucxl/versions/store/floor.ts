@@ -12,7 +12,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../../../base/brands.ts';
 import { compareText } from '../../../base/bytes.ts';
-import { field } from '../../../base/codec.ts';
+import { field, wireObject } from '../../../base/codec.ts';
 
 /**
  * An author's entry in a vector. The time, from that author's own clock, protects a host whose disk
@@ -48,7 +48,7 @@ export const vectorSchema = z
   .array(z.tuple([z.string().max(AUTHOR_CHARS), field.uint, field.uint]).readonly())
   .max(MAX_MARKS)
   .readonly();
-export const floorSchema = z.object({
+export const floorSchema = wireObject({
   marks: vectorSchema,
   keep: field.uint,
   revision: field.uint,

@@ -45,7 +45,8 @@ const historyRow = z.strictObject({
 export type History = z.output<typeof historyRow>;
 
 const NO_SIZE: Size = { records: 0, small: 0, large: 0 };
-const ROW_BYTES = 16_384;
+/** Enough for the compaction records of every member. */
+const ROW_BYTES = 2 * 1_048_576;
 
 export const readHistoryRow = (row: Uint8Array): History =>
   decode('history row', historyRow, row, ROW_BYTES);

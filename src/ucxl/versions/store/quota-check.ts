@@ -39,7 +39,7 @@ export async function checkContentQuota(
 ): Promise<BzzzError | undefined> {
   const { at, pin, author } = version;
   if (origin !== 'own' || pin === null || content === undefined) return undefined;
-  const exempt = isExempt(version, (await histories.of(at)).floor);
+  const exempt = isExempt(version, await histories.of(at));
   const isAccepted = await batch.accepts(pin, content, author, exempt);
   return isAccepted ? undefined : contents.quotaError(author);
 }
@@ -52,7 +52,7 @@ export async function checkQuotas(
 ): Promise<BzzzError | undefined> {
   const { at, author, by, size } = version;
   const history = origin === 'own' ? await histories.of(at) : undefined;
-  const exempt = isExempt(version, history?.floor);
+  const exempt = isExempt(version, history);
   const error = recordQuotaError(author, origin, used, limits, exempt);
   if (error !== undefined || exempt || history === undefined) return error;
   const room = contentRoom(author, used, limits.maxBytes);

@@ -49,12 +49,23 @@ export const NEARLY_FULL = 0.8;
 export const MAKE_ROOM =
   'drop old versions with `bzzz compact PATH --keep N`, or run `bzzz config set storage.capacity SIZE` with a larger size on every host';
 
+/** A content of this size, such as a lock's, is exempt even if it is larger than the one that it replaces. */
+const TINY_BYTES = 1_024;
+
 /**
- * Whether a version is a deletion or a compaction record, or takes the place of an older version.
- * @param before the floor of the address. Peers omit it, because theirs may already be higher.
+ * Whether a version is a deletion or a compaction record, or takes the place of an older version that
+ * is about as large.
+ * @param history the address before the version. Peers omit it, because theirs may already be later.
  */
-export const isExempt = ({ pin, floor }: Pick<Version, 'pin' | 'floor'>, before?: Floor): boolean =>
-  pin === null || firstKept(floor) > firstKept(before);
+export function isExempt(
+  { pin, floor, size }: Pick<Version, 'pin' | 'floor' | 'size'>,
+  history?: { readonly floor?: Floor } & Readonly<Record<'versions' | 'small' | 'large', number>>,
+): boolean {
+  if (pin === null) return true;
+  if (firstKept(floor) <= firstKept(history?.floor)) return false;
+  if (history === undefined || size <= TINY_BYTES) return true;
+  return size * history.versions <= history.small + history.large;
+}
 
 /** Bytes used per author. */
 type Usage = ReadonlyMap<PeerId, number>;

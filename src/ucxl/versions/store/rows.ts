@@ -47,7 +47,7 @@ import { type Rank, readStoredVersion, type StoredEnvelope, type Version } from 
 
 /** Numbers are padded to the width of the largest safe integer, so that they sort as text. */
 const DIGITS = 16;
-export const padded = (n: number): string => `${n}`.padStart(DIGITS, '0');
+const padded = (n: number): string => `${n}`.padStart(DIGITS, '0');
 /** Encodes a number so that higher numbers sort first. */
 export const descending = (n: number): string => padded(Number.MAX_SAFE_INTEGER - n);
 /** Inverts every bit of an id, so that higher ids sort first. */

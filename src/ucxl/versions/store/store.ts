@@ -342,6 +342,18 @@ export class VersionStore {
     for await (const [key] of this.#deps.kv.entries(prefix)) yield Number(key.slice(prefix.length));
   }
 
+  /** Like `references`, but yields the versions. */
+  async *withContent(pin: string): AsyncGenerator<Version> {
+    const { kv, clusterId, nextTurn } = this.#deps;
+    let rows = 0;
+    for await (const n of this.references(pin)) {
+      const row = await kv.get(rowKeys.feed(n));
+      const version = row && readIntact(clusterId, decodeFeedRow(row));
+      if (version !== undefined) yield version;
+      if (++rows % BATCH_SIZE === 0) await nextTurn();
+    }
+  }
+
   async isReferenced(pin: string): Promise<boolean> {
     for await (const _ of this.references(pin)) return true;
     return false;
@@ -777,12 +789,6 @@ export class VersionStore {
   /** Yields all versions of an address that have this sequence number, up to feed offset `end`. */
   async *withNumber(at: string, seq: number, end?: number): AsyncGenerator<Version> {
     yield* this.#listed(rowKeys.ofSeq(seriesId(at), seq), end);
-  }
-
-  /** Yields the feed offsets of all versions of an address, in ascending rank. */
-  async *offsetsOf(at: string): AsyncGenerator<number> {
-    for await (const [, row] of this.#deps.kv.entries(rowKeys.history(seriesId(at))))
-      yield readNumber(row);
   }
 
   /** Returns the version that arrived first among those with this address and sequence number. */

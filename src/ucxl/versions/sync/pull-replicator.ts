@@ -278,7 +278,8 @@ export class PullReplicator {
     // Process parents first, because the children of a rejected version are rejected too.
     const sorted = [...arrivals].sort((a, b) => a.version.seq - b.version.seq);
     for (const { version, admission } of sorted) {
-      const isEarly = admission.state === 'early';
+      // A compaction record can precede the kept versions in a feed. A comparison finds it later.
+      const isEarly = admission.state === 'early' && !version.isCompaction;
       const isDeclined = admission.state === 'refused' && admission.reason.code === 'DISK_FAILED';
       const hasRejectedParent = isEarly && version.parents.some((id) => this.#isRejected(feed, id));
       if (isDeclined) isComplete = false;
