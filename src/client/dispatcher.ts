@@ -149,6 +149,8 @@ export interface DispatcherDeps {
 export const MIN_ATTEMPT_MS = 250;
 /** Hosts without a connection are raced, so time is reserved for at most this many of them. */
 const MAX_RACED_SHARES = 4;
+/** Further calls queue at their host without a race. Each race takes memory and CPU time. */
+const MAX_RACES = 1_024;
 const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 1_000;
 /**
@@ -179,6 +181,9 @@ export class Dispatcher {
   readonly #errors: (BzzzError | undefined)[] = [];
   /** The number of calls that have not ended. */
   readonly #calls = new Map<Lane, number>();
+  /** Shared, because capturing a stack for each call of a large burst would stall the running ones. */
+  #queueFull: BzzzError | undefined;
+  #races = 0;
   #retryTokens: number = RETRY_TOKENS.max;
   /** The host that has served a sticky dispatcher. */
   #current: number | undefined;
@@ -243,7 +248,10 @@ export class Dispatcher {
   async #admit<T>(call: Dispatched, work: (flow: Flow) => Promise<T>): Promise<T> {
     const lane = laneOf(call);
     const count = (change: number) => this.#calls.set(lane, (this.#calls.get(lane) ?? 0) + change);
-    if (this.#calls.get(lane) === MAX_CALLS) throw queueFullError();
+    if (this.#calls.get(lane) === MAX_CALLS) {
+      this.#queueFull ??= queueFullError();
+      throw this.#queueFull;
+    }
     count(1);
     try {
       return await work({ lane, key: lane === 'key' ? call.key : undefined });
@@ -372,7 +380,8 @@ export class Dispatcher {
         this.#stayWith(best, first);
         break;
       }
-      const isRaced = left.size > 1 && hosts[best]?.isConnected === false;
+      const isRaced =
+        left.size > 1 && hosts[best]?.isConnected === false && this.#races < MAX_RACES;
       const winner = (isRaced && (await this.#race(call, flow, left, end))) || { value: best };
       if ('errors' in winner) {
         errors.push(...winner.errors);
@@ -507,7 +516,8 @@ export class Dispatcher {
         this.#errors[index] = toBzzzError(thrown);
         throw thrown;
       });
-    return race?.({
+    this.#races++;
+    const winner = await race?.({
       candidates,
       pickBest: (among) => this.#pick(call, flow, among),
       current: this.#current,
@@ -522,6 +532,8 @@ export class Dispatcher {
         ),
       }),
     );
+    this.#races--;
+    return winner;
   }
 
   /** Runs a call on one host, and releases its slot. */
