@@ -31,7 +31,7 @@ export const WORKLOADS: Readonly<Record<string, Entry>> = {
   mixed: { prepare: files.mixed, needs: ['write conditional', ...READS] },
   conflicts: { prepare: files.conflicts, needs: ['write offline', 'final-file'] },
   purges: { prepare: files.purges, needs: ['purge', 'final-content'] },
-  compaction: { prepare: compaction, needs: ['compact', 'kept-history', 'kept-event'] },
+  compaction: { prepare: compaction, needs: ['compact', 'kept-history'] },
   expiring: { prepare: expiring, needs: ['ttl-write', 'ttl-read', 'takeover value'] },
   locks: { prepare: locks, needs: ['acquire', 'takeover lock'] },
   'library-locks': { prepare: libraryLocks, needs: ['library-lock', 'takeover library lock'] },

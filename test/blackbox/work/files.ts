@@ -68,7 +68,14 @@ function clients(
           : read(round, host, address, consistent);
       await round.waitAtMost(0, request);
     });
-    return async () => {};
+    // On a busy machine, every read of a short round can hit a fault.
+    return async () => {
+      await round.eventually(`${directory} can be read`, async () => {
+        must(await read(round, round.anyHost(), addresses[0]!, consistent));
+        if (consistent) await list(round, round.anyHost(), directory, addresses);
+        return true;
+      });
+    };
   };
 }
 
