@@ -33,6 +33,8 @@ export const ALWAYS_QUICK: readonly string[] = [
 /** The regression tests that do not fit into the budget of `.ci/run`. */
 export const RELEASE_ONLY: readonly string[] = [
   'backup/snapshot/files.long',
+  'backup/snapshot/histories',
+  'backup/snapshot/incremental',
   'budget/budget.long',
   'cli/offline/commands',
   'cli/users/long-history',
@@ -60,8 +62,8 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/credentials',
   'cluster/damaged-log',
   'cluster/damaged-share',
-  'cluster/departures',
   'cluster/deb',
+  'cluster/departures',
   'cluster/dev',
   'cluster/dev-hardened',
   'cluster/disk-rollback',
@@ -170,6 +172,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'node/long-roster',
   'node/records/capacity.long',
   'storage/damage/trials.long',
+  'storage/reclaim',
   'ucxl/versions/contents.long',
 ];
 
