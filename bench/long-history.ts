@@ -1,7 +1,7 @@
 /**
- * Seeds three hosts with a history of 2 million versions of one file (`--versions 2000000`), and starts
+ * Seeds three hosts (`--hosts 3`) with a history of 2 million versions of one file (`--versions 2000000`), and starts
  * their daemons with a heap of 256 MB (`--heap-mb 256`). It then saves a snapshot, compacts the file
- * to half, and purges the rest (`--only snapshot,compact,purge`), while a client keeps
+ * to half (`--keep N`), and purges the rest (`--only snapshot,compact,purge`), while a client keeps
  * signing. Each step reports its time, the daemons' CPU time and peak memory, and the signatures.
  * Exits with 1 if a step or a signature fails, or a daemon exits.
  * The full size needs about 6 GB of memory for seeding, and 10 GB of disk.
@@ -27,11 +27,15 @@ const { values } = parseArgs({
   options: {
     versions: { type: 'string', default: '2000000' },
     'heap-mb': { type: 'string', default: '256' },
+    hosts: { type: 'string', default: '3' },
+    keep: { type: 'string' },
     only: { type: 'string' },
   },
 });
 const whole = wholeNumberReader(values);
 const count = whole('versions', 2);
+const hosts = whole('hosts', 2);
+const keep = values.keep === undefined ? Math.floor(count / 2) : whole('keep', 1);
 const heapMb = whole('heap-mb', 64);
 const steps = someOf('only', values.only, ['snapshot', 'compact', 'purge']);
 const address = addressOfPath('bench/history');
@@ -40,7 +44,7 @@ const PAUSE_MS = 200;
 
 const seconds = (ms: number): number => round(ms / 1_000, 1);
 
-const cluster = await Cluster.start(3);
+const cluster = await Cluster.start(hosts);
 const { founder, nodes } = cluster;
 
 /** Polls, and stops waiting if a daemon has exited. */
@@ -59,7 +63,6 @@ const STEPS: Readonly<Record<(typeof steps)[number], () => Promise<object>>> = {
     return { mb, files };
   },
   async compact() {
-    const keep = Math.floor(count / 2);
     const responseMs = await timed(() =>
       founder.post('/v1/records/compact', { address, keep }, STEP_MS),
     );
@@ -131,7 +134,7 @@ let met = true;
 try {
   const { clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/status');
   await protect(cluster);
-  const key = { name: 'signer', suite: 'ed25519', threshold: 2, parties: 3, guard: null };
+  const key = { name: 'signer', suite: 'ed25519', threshold: 2, parties: hosts, guard: null };
   await founder.post('/v1/keys', key);
   await Promise.all(nodes.map((node) => node.kill('SIGTERM')));
   const seedMs = await timed(() => seedHistory(cluster, { clusterId, address, count }));

@@ -164,7 +164,7 @@ export function contentMissing(address: ConcreteAddress, { seq }: VersionMetadat
  */
 export function addressDeleted(
   address: ConcreteAddress,
-  { seq, author, by, timeMs, isPurge }: VersionMetadata,
+  { seq, author, by, timeMs, isPurge, isExpiry }: VersionMetadata,
   conflicting: readonly VersionMetadata[] = [],
   { conflicts = 0, stale = false } = {},
 ): BzzzError {
@@ -186,6 +186,13 @@ export function addressDeleted(
       why: `${author} erased the content of all versions at ${new Date(timeMs).toISOString()} (version ${seq})${warning}`,
       hint: PURGED_HINT,
       details: { ...details, purged: true },
+    });
+  }
+  if (isExpiry === true) {
+    return new BzzzError('GONE', `${format(address)} has expired`, {
+      why: `it was not renewed within its TTL, and was deleted at ${new Date(timeMs).toISOString()} (version ${seq})${warning}`,
+      hint: 'write it again, and repeat that write before the TTL ends',
+      details,
     });
   }
   return new BzzzError('GONE', `${format(address)} was deleted`, {

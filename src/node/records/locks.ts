@@ -15,13 +15,15 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause, Wakeup } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { AddressServices, WriteRequest } from '../../schemas/services.ts';
+import { parseSeries } from '../../ucxl/parse.ts';
+import { rowKeys } from '../../ucxl/versions/store/rows.ts';
 import type { VersionStore } from '../../ucxl/versions/store/store.ts';
 import { competing, type Version } from '../../ucxl/versions/store/version.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 
 export interface LocksDeps {
   readonly addresses: Pick<AddressServices, 'seriesOf' | 'resolve' | 'put' | 'removeVersion'>;
-  readonly store: Pick<VersionStore, 'topHeads' | 'onAdded'>;
+  readonly store: Pick<VersionStore, 'topHeads' | 'onAdded' | 'scanAddresses'>;
   readonly versions: Pick<Versions, 'content' | 'fetchContent'>;
   readonly clock: Clock;
 }
@@ -81,6 +83,7 @@ export class Locks {
     const { addresses, store, clock } = this.#deps;
     const at = addresses.seriesOf(call.address);
     const since = clock.now();
+    await this.#refuseDirectory(at);
     const take = (state: State): Promise<Lease> | undefined => {
       signal.throwIfAborted();
       const own = heldBy(state, at, call.owner);
@@ -116,6 +119,21 @@ export class Locks {
       }
     } finally {
       unsubscribe();
+    }
+  }
+
+  /**
+   * A lock would hide a directory from `get`. One that is already in use keeps working.
+   * @throws BAD_REQUEST.
+   */
+  async #refuseDirectory(at: string): Promise<void> {
+    const { store } = this.#deps;
+    if ((await store.topHeads(at, 1)).length > 0) return;
+    for await (const _ of store.scanAddresses(`${rowKeys.address(parseSeries(at))}/`)) {
+      throw new BzzzError('BAD_REQUEST', `cannot lock ${at}: it is a directory`, {
+        why: 'a lock is stored at its own path, and would hide the directory',
+        hint: 'choose an unused path for the lock, for example in the directory locks/',
+      });
     }
   }
 

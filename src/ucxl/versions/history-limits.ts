@@ -3,7 +3,9 @@
  * conditional/keeping.ts computes their floors, and erase/compactor.ts then frees the space.
  * @module
  */
+import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
 import { parseSeries } from '../parse.ts';
@@ -45,6 +47,17 @@ export class HistoryLimits {
     address: Address,
     { keep, ttlMs, require: required }: WriteOptions,
   ): Promise<void> {
+    if (ttlMs !== undefined && !(ttlMs >= LIMITS.minTtlMs && ttlMs <= LIMITS.maxTtlMs)) {
+      throw new BzzzError('BAD_REQUEST', `a TTL of ${ttlMs} ms is out of range`, {
+        hint: `specify from ${durationText(LIMITS.minTtlMs)} to ${durationText(LIMITS.maxTtlMs)}; a number is in milliseconds`,
+      });
+    }
+    if (ttlMs !== undefined && (keep ?? 1) !== 1) {
+      throw new BzzzError('BAD_REQUEST', `a value with a TTL cannot keep ${keep} versions`, {
+        why: 'a value that expires keeps no history',
+        hint: 'omit the TTL, or the number of versions to keep',
+      });
+    }
     if (ttlMs !== undefined && !isShared(address)) {
       throw new BzzzError('BAD_REQUEST', `the value at ${series(address)} cannot expire`, {
         why: 'only one host may write there, so no other could delete the value if that host fails',

@@ -145,6 +145,11 @@ it('refuses a copy of a lock that has no TTL, and the history of a deleted file'
   await expect(acquire(a, ANN)).rejects.toMatchObject(refusal);
 });
 
+it('refuses a directory', async () => {
+  await lan.runUntilSettled(a.addresses.put(`${address}/file`, Buffer.from('text'), {}));
+  await expect(acquire(a, ANN)).rejects.toThrow('it is a directory');
+});
+
 it('wakes a waiter at the release, which reads no quorum meanwhile', async () => {
   await acquire(a, ANN);
   const waiting = b.locks.acquire({ ...BEN, waitMs: 30_000 }, connected);

@@ -432,6 +432,14 @@ describe('a value that expires', () => {
     expect(await isThere(a)).toBe(true);
   });
 
+  it.each([{ ttlMs: 0 }, { ttlMs: 30 }, { ttlMs: 31 * 86_400_000 }, { ttlMs: 5_000, keep: 5 }])(
+    'is refused with %o',
+    async (options) => {
+      const { a, api } = await cluster();
+      expect((await errorOf(() => api(a).put('x', options))).code).toBe('BAD_REQUEST');
+    },
+  );
+
   it('does not drop an ordinary history unasked, and needs a quorum', async () => {
     const { a, api } = await cluster();
     await api(a).put('history');
