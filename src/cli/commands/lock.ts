@@ -138,8 +138,9 @@ async function lock(
   for (const signal of FATAL_SIGNALS) process.on(signal, onSignal);
   try {
     await using held = await run.acquire(AbortSignal.any([quit.signal, context.signal]));
-    const code = quit.signal.aborted ? 0 : await run.run(held, file, args, quit.signal);
-    return quit.signal.aborted ? exitCodeOf({ code: null, signal: quit.signal.reason }) : code;
+    let code = quit.signal.aborted ? 0 : await run.run(held, file, args, quit.signal);
+    if (quit.signal.aborted) code = exitCodeOf({ code: null, signal: quit.signal.reason });
+    return code;
   } finally {
     for (const signal of FATAL_SIGNALS) process.off(signal, onSignal);
     // A service manager expects to see the signal that it sent.
