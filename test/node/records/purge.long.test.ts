@@ -310,6 +310,18 @@ it('tells lost content from unreachable, deleted and uncopied content', async ()
   expect(await find()).toEqual([[], []]);
 });
 
+it('erases the content of versions that were dropped before the purge', async () => {
+  const secrets = [100, 100, 50_000, 100].map((size) => randomBytes(size));
+  for (const bytes of secrets) await put(a, 'rotated', bytes);
+  await synced();
+  await a.node.records.versions.compact(parseConcrete(at('rotated')), 1, { mayDrop: true });
+  const { store } = a.node.records.files;
+  await vi.waitUntil(async () => (await store.history(at('rotated'))).versions === 1, WAIT);
+  expect(await onDisk(a, secrets)).toBe(4);
+  await purge(b, 'rotated');
+  for (const host of running) expect(await onDisk(host, secrets)).toBe(0);
+});
+
 it('keeps the purge in new snapshots, and applies it to a host restored from an old one', async () => {
   const secrets = [randomBytes(100), randomBytes(60_000)];
   const addresses = [at('saved'), at('*~1/saved')];
@@ -333,16 +345,4 @@ it('keeps the purge in new snapshots, and applies it to a host restored from an 
   await vi.waitFor(async () => expect(await onDisk(c, secrets)).toBe(0), WAIT);
   expect(await onDisk(b, secrets)).toBe(0);
   for (const address of addresses) await expect(read(c, address)).rejects.toMatchObject(PURGED);
-});
-
-it('erases the content of versions that were dropped before the purge', async () => {
-  const secrets = [100, 100, 50_000, 100].map((size) => randomBytes(size));
-  for (const bytes of secrets) await put(a, 'rotated', bytes);
-  await synced();
-  await a.node.records.versions.compact(parseConcrete(at('rotated')), 1, { mayDrop: true });
-  const { store } = a.node.records.files;
-  await vi.waitUntil(async () => (await store.history(at('rotated'))).versions === 1, WAIT);
-  expect(await onDisk(a, secrets)).toBe(4);
-  await purge(b, 'rotated');
-  for (const host of running) expect(await onDisk(host, secrets)).toBe(0);
 });
