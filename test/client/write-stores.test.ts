@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WriteDatabase } from '../../src/client/browser/write-database.ts';
 import { WriteFiles } from '../../src/client/node/write-files.ts';
 import type { QueuedWrite } from '../../src/client/outbox-policy.ts';
@@ -145,4 +145,15 @@ describe('files', () => {
     await store.remove('002-000000-abc');
     expect(await store.list()).toHaveLength(1);
   });
+});
+
+it('starts a transaction again that the browser never ends', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const browser = fakeBrowser();
+  const pending = { onsuccess: null, onerror: null, onupgradeneeded: null };
+  vi.spyOn(browser.indexedDB, 'open').mockReturnValueOnce(pending as never);
+  const listed = new WriteDatabase(browser).list();
+  vi.advanceTimersByTime(3_000);
+  expect(await listed).toEqual([]);
 });

@@ -14,6 +14,8 @@ const NAME = 'bzzz-outbox';
 const WRITES = 'writes';
 const CONTENTS = 'contents';
 const STORES = [WRITES, CONTENTS];
+/** A transaction that takes longer is started again. */
+const STALLED_MS = 3_000;
 
 type Work = (writes: DatabaseStore, contents: DatabaseStore) => { readonly result: unknown };
 
@@ -75,7 +77,7 @@ export class WriteDatabase implements WriteStore {
   /**
    * Runs a transaction, and resolves when it is durable. Clearing the site's data closes all
    * connections and aborts their transactions, so each transaction has its own connection and is
-   * retried once.
+   * retried once. Chromium can also leave such a transaction pending forever.
    * @param work must be idempotent.
    */
   #transact<T>(mode: 'readonly' | 'readwrite', work: Work): Promise<T> {
@@ -93,7 +95,10 @@ export class WriteDatabase implements WriteStore {
         }
       }).finally(() => database.close());
     };
-    return attempt().catch(attempt).catch(throwDiskFailed);
+    const retried = (): Promise<T> => attempt().catch(attempt).catch(throwDiskFailed);
+    const stalled = Promise.withResolvers<T>();
+    const timer = setInterval(() => retried().then(stalled.resolve, stalled.reject), STALLED_MS);
+    return Promise.race([retried(), stalled.promise]).finally(() => clearInterval(timer));
   }
 
   #open(): Promise<Database> {
