@@ -1,5 +1,5 @@
-/** Tests the version store's recovery from a failed write. */
-import { expect, it } from 'vitest';
+/** Tests the version store's recovery from a failed write, and a read that races with a write. */
+import { expect, it, vi } from 'vitest';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { memoryKeyValue } from '../../support/world.ts';
@@ -28,4 +28,20 @@ it('reloads its counters after a failed write that still reached the disk', asyn
   for await (const { seq } of host.store.feed(0)) seen.push(seq);
   expect(seen).toEqual([1, 2, 3]);
   expect((await host.store.latest(parseSeries(PAGE)))?.seq).toBe(3);
+});
+
+it('yields the heads in order, although a higher one arrives during the read', async () => {
+  const lan = new TestLan();
+  const [a, b, c] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
+  lan.cut = () => true;
+  await putText(a, 'a');
+  await a.store.add([(await putText(b, 'b')).version]);
+  const later = [(await putText(c, 'one')).version, (await putText(c, 'two')).version];
+  const latest = a.store.latest.bind(a.store);
+  vi.spyOn(a.store, 'latest').mockImplementationOnce(async (address) => {
+    const entry = await latest(address);
+    await a.store.add(later);
+    return entry;
+  });
+  expect((await a.store.topHeads(PAGE, 9)).map(({ seq }) => seq)).toEqual([2, 1, 1]);
 });

@@ -78,7 +78,7 @@ import {
   readNumber,
   rowKeys,
 } from './rows.ts';
-import { readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
+import { byRank, readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
 
 export interface VersionStoreDeps {
   /** A dedicated database namespace. */
@@ -761,12 +761,17 @@ export class VersionStore {
     const head = await this.latest(parseSeries(at));
     const newest = head && (this.#recent.get(head.id) ?? (await this.version(head.id)));
     if (newest === undefined) return;
-    yield newest;
     // Skip the slow range scan in the usual case, where there is no conflict.
-    if (head?.open === 1) return;
-    for await (const version of this.#listed(rowKeys.headsOf(seriesId(at)))) {
-      if (version.id !== newest.id) yield version;
-    }
+    if (head?.open === 1) return yield newest;
+    await using listed = this.#listed(rowKeys.headsOf(seriesId(at)));
+    let { value: next } = await listed.next();
+    // A higher version has arrived since the index was read.
+    const isOutranked = next !== undefined && byRank(next, newest) < 0;
+    if (isOutranked && (await this.latest(parseSeries(at)))?.id !== newest.id)
+      return yield* this.heads(at);
+    yield newest;
+    for (; next !== undefined; { value: next } = await listed.next())
+      if (next.id !== newest.id) yield next;
   }
 
   /** Returns up to `limit` heads of an address, highest first. */
@@ -807,7 +812,11 @@ export class VersionStore {
     return this.#listed(rowKeys.history(sid), undefined, rowKeys.ofSeq(sid, from));
   }
 
-  async *#listed(prefix: string, end = Infinity, from = prefix): AsyncGenerator<Version> {
+  async *#listed(
+    prefix: string,
+    end = Infinity,
+    from = prefix,
+  ): AsyncGenerator<Version, undefined> {
     for await (const [key, row] of this.#deps.kv.entries(prefix, from)) {
       const n = readNumber(row);
       const version = n < end ? await this.#indexedBy(key, n) : undefined;
