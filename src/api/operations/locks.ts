@@ -17,7 +17,7 @@ const MAX_WAIT_MS = 30_000;
 const named = z.strictObject({
   address: s.fileAddress,
   owner: z.string().min(16).max(256).meta({
-    description: 'A random secret that the caller chooses anew for each acquisition',
+    description: 'A random secret. Generate a new one for each acquisition',
   }),
 });
 const held = named.extend({ token: z.int().min(1) });
