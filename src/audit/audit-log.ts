@@ -21,7 +21,7 @@ import type { Env, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { Timer } from '../base/task.ts';
 import { openCheckpoint, signCheckpoint } from './checkpoint.ts';
-import { isBulk, KeptRows } from './kept-rows.ts';
+import { isBulk, isBulkRow, KeptRows } from './kept-rows.ts';
 import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, KEY_BYTES, rowKey } from './layout.ts';
 import { type AuditEvent, encodeRow, type Head, hash, hashOf } from './row.ts';
 import { type AuditRetention, MAX_RETENTION_MS } from './schemas.ts';
@@ -91,15 +91,33 @@ const stateSchema = z.object({
   hash,
   /** The total size of the rows after `floor`, up to and including row `seq`. */
   bytes: field.uint,
+  /** The part of `bytes` in bulk rows. If it is absent, the rows are counted again. */
+  bulkBytes: field.uint.exactOptional(),
   floor: field.uint,
+});
+
+/** The size of a range of rows, and of the bulk rows among them. */
+interface Size {
+  readonly bytes: number;
+  readonly bulkBytes: number;
+}
+const NO_ROWS: Size = { bytes: 0, bulkBytes: 0 };
+
+function withRow(size: Size, row: Uint8Array, isBulk = isBulkRow(row)): Size {
+  const bytes = row.length + KEY_BYTES;
+  return { bytes: size.bytes + bytes, bulkBytes: size.bulkBytes + (isBulk ? bytes : 0) };
+}
+
+/** The rows may have been modified since they were counted. */
+const without = (size: Size, part: Size): Size => ({
+  bytes: Math.max(0, size.bytes - part.bytes),
+  bulkBytes: Math.max(0, size.bulkBytes - part.bulkBytes),
 });
 
 const isSignature = ({ action }: AuditEvent): boolean =>
   action === 'key.sign' || action === 'key.signed';
 
-interface SavedHead extends Head {
-  readonly bytes: number;
-  readonly floor: number;
+interface SavedHead extends Head, Omit<z.output<typeof stateSchema>, keyof Head> {
   /** Whether a matching checkpoint is in the store. */
   readonly hasCheckpoint: boolean;
 }
@@ -144,9 +162,9 @@ export class AuditLog {
   #floor: number;
   /** All rows up to this one have been deleted. It lags behind `#floor` during a deletion. */
   #cleared: number;
-  #bytes = 0;
+  #size = NO_ROWS;
   /** The total size of the rows up to the last checkpoint. */
-  #checkpointedBytes = 0;
+  #checkpointedSize = NO_ROWS;
   readonly #openedAt: number;
   /** The size of the rows appended up to `#grownAt`, each weighted by its age at that time. */
   #growth = 0;
@@ -215,15 +233,16 @@ export class AuditLog {
   async #readEnd(counted: SavedHead | undefined): Promise<void> {
     const { seq } = this.#checkpointed;
     if (counted === undefined) await this.#deleteRows(this.#floor);
-    const isKnown = counted !== undefined && counted.seq === seq;
-    this.#bytes = this.#checkpointedBytes = isKnown ? counted.bytes : 0;
+    const { bytes = 0, bulkBytes } = counted ?? {};
+    const isKnown = counted?.seq === seq && bulkBytes !== undefined;
+    this.#size = this.#checkpointedSize = isKnown ? { bytes, bulkBytes } : NO_ROWS;
     for await (const [at, row] of entriesFrom(
       this.#deps.kv,
       'r',
       (isKnown ? seq : this.#floor) + 1,
     )) {
-      this.#bytes += row.length + KEY_BYTES;
-      if (at <= seq) this.#checkpointedBytes = this.#bytes;
+      this.#size = withRow(this.#size, row);
+      if (at <= seq) this.#checkpointedSize = this.#size;
       else this.#head = { seq: at, hash: hashOf(row) };
     }
   }
@@ -239,7 +258,7 @@ export class AuditLog {
     }
     const { row, bytes } = encodeRow(this.#head, event, wallMs);
     this.#head = { seq: row.seq, hash: hashOf(bytes) };
-    this.#bytes += bytes.length + KEY_BYTES;
+    this.#size = withRow(this.#size, bytes, isBulk(row));
     this.#grow(bytes.length + KEY_BYTES);
     this.#queued.push({ type: 'put', key: rowKey(row.seq), value: bytes });
     // A host that signed for a peer is writing the session's result right now, so a row that is
@@ -254,7 +273,7 @@ export class AuditLog {
     return {
       last: this.#written,
       floor: this.#floor,
-      used: this.#bytes / this.#maxBytes,
+      used: this.#size.bytes / this.#maxBytes,
       waiting: this.#retryTimer.isPending ? this.#queued.length : 0,
       lost: this.#lost,
       dropped: this.#dropped,
@@ -294,16 +313,16 @@ export class AuditLog {
     return this.#maintenance.run(async () => {
       this.#checkpointTimer.clear();
       await this.#enforceCapacity();
-      const [head, bytes] = [this.#head, this.#bytes];
+      const [head, size] = [this.#head, this.#size];
       const isWritten = await this.#writeUpTo(head.seq);
       if (!isWritten) this.#scheduleCheckpoint();
       if (!isWritten || head.seq === this.#checkpointed.seq) return;
       const checkpoint = this.#sign(head);
       // Write the checkpoint first, so that a saved head without a checkpoint indicates tampering.
       await this.#deps.kv.put(checkpointKey(head.seq), checkpoint, { sync: true });
-      await this.#saveHead(head, bytes);
+      await this.#saveHead(head, size);
       this.#checkpointed = head;
-      this.#checkpointedBytes = bytes;
+      this.#checkpointedSize = size;
       this.#deps.onCheckpoint(checkpoint);
     });
   }
@@ -351,8 +370,8 @@ export class AuditLog {
     return signCheckpoint(clusterId, signer, { ...head, timeMs: clock.wallMs() }, use);
   }
 
-  #saveHead({ seq, hash }: Head, bytes: number): Promise<void> {
-    const state = { v: 1, seq, hash, bytes, floor: this.#cleared };
+  #saveHead({ seq, hash }: Head, size: Size): Promise<void> {
+    const state = { v: 1, seq, hash, ...size, floor: this.#cleared };
     return this.#deps.node.put(HEAD_KEY, encode(state), { sync: true });
   }
 
@@ -432,13 +451,19 @@ export class AuditLog {
     this.#deps.log.warn({ code, hint: CHECK_DISK }, `failed to write the audit log: ${message}`);
   }
 
-  /** If the log is full, deletes its oldest rows and records that in a new row. */
   async #enforceCapacity(): Promise<void> {
     // Finish a deletion that a failed write interrupted, or its rows would count as live.
     if (this.#cleared < this.#floor) await this.#clearBelowFloor();
-    if (this.#bytes <= this.#maxBytes) return;
+    if (this.#size.bytes > this.#maxBytes) await this.#dropOldest();
+    // Trim even if the chain has room. Otherwise the bulk rows that fill it would cause the deletion.
+    const { bytes, bulkBytes } = this.#size;
+    this.#dropped += await this.kept.trim(this.#maxBytes, bytes - bulkBytes);
+  }
+
+  /** Deletes the oldest rows of the chain, and records that in a new row. */
+  async #dropOldest(): Promise<void> {
     const { kv, clusterId, signer } = this.#deps;
-    const target = this.#bytes - this.#maxBytes + this.#maxBytes / DROP_DIVISOR;
+    const target = this.#size.bytes - this.#maxBytes + this.#maxBytes / DROP_DIVISOR;
     let through: Head | undefined;
     let size = 0;
     for await (const [seq, row] of entriesFrom(kv, 'r', this.#floor + 1)) {
@@ -478,7 +503,7 @@ export class AuditLog {
   async #clearBelowFloor(): Promise<number> {
     const count = await this.#deleteRows(this.#floor);
     this.#cleared = this.#floor;
-    await this.#saveHead(this.#checkpointed, this.#checkpointedBytes);
+    await this.#saveHead(this.#checkpointed, this.#checkpointedSize);
     await this.#pruneCheckpoints();
     return count;
   }
@@ -486,19 +511,19 @@ export class AuditLog {
   async #deleteRows(through: number): Promise<number> {
     const { kv } = this.#deps;
     let count = 0;
-    let size = 0;
+    let size = NO_ROWS;
     const ops: KeyValueOp[] = [];
     const flush = async (): Promise<void> => {
       await kv.batch(ops.splice(0));
       // Subtract only now. After a failed write, the next call counts these rows again.
-      this.#bytes -= size;
-      this.#checkpointedBytes -= size;
-      size = 0;
+      this.#size = without(this.#size, size);
+      this.#checkpointedSize = without(this.#checkpointedSize, size);
+      size = NO_ROWS;
     };
     for await (const [seq, row] of entriesFrom(kv, 'r', 0)) {
       if (seq > through) break;
       ops.push({ type: 'del', key: rowKey(seq) });
-      size += row.length + KEY_BYTES;
+      size = withRow(size, row);
       count++;
       if (ops.length === BATCH_SIZE) await flush();
     }

@@ -1,7 +1,8 @@
 /**
  * A separate budget for the rows that bulk traffic must not push out of the audit log. A hash chain
  * can drop only its oldest rows, whatever they record. Before it does, all but the bulk rows are copied
- * here, where only newer rows of their kind displace them.
+ * here. The budget counts such rows in the chain too, so moving them here displaces nothing, and only
+ * a new row of their kind does.
  *
  * The copies have gaps, so the chain cannot prove them. They are stored in *segments*, each of which
  * covers a range of row numbers, and has the host's signature over the rows kept from that range.
@@ -28,6 +29,12 @@ export const BULK_PREFIXES = [
 export const isBulk = ({ action }: Pick<AuditEvent, 'action'>): boolean =>
   BULK_PREFIXES.some((prefix) => action.startsWith(prefix));
 
+/** A corrupt row is not, because verification must still find it. */
+export const isBulkRow = (bytes: Uint8Array): boolean =>
+  isBulk(attempt(() => decodeRow(bytes)) ?? { action: '' });
+
+/** The budget, as a multiple of the chain's capacity. */
+const BUDGET = 2;
 /** A segment is written in one batch. */
 const SEGMENT_BYTES = 1_048_576;
 /** Signed in place of the hash if the chain was broken, so that the copy cannot hide tampering. */
@@ -61,7 +68,7 @@ export function attempt<T>(read: () => T): T | undefined {
   }
 }
 
-/** Calls of `keep` and `deleteThrough` must not overlap. */
+/** Calls of `keep`, `trim` and `deleteThrough` must not overlap. */
 export class KeptRows {
   readonly #deps: KeptRowsDeps;
   /** Oldest first. */
@@ -90,7 +97,8 @@ export class KeptRows {
   }
 
   /**
-   * Copies the rows that the chain is about to drop, and deletes the oldest copies beyond `maxBytes`.
+   * Copies the rows that the chain is about to drop.
+   * @param maxBytes the chain's capacity.
    * @returns by how much the number of copies has grown.
    * @throws DISK_FAILED.
    */
@@ -112,7 +120,8 @@ export class KeptRows {
       }
       if (seq < through && open.size < Math.min(SEGMENT_BYTES, maxBytes / 8)) continue;
       await this.#add(open, seq);
-      growth += open.rows.length - (await this.#trim(maxBytes));
+      // After a cut in the capacity, the chain can exceed the budget many times over.
+      growth += open.rows.length - (await this.trim(maxBytes, 0));
       open = begin(seq);
     }
     return growth;
@@ -137,9 +146,15 @@ export class KeptRows {
     this.#segments = [...this.#segments.filter((one) => one.after !== after), segment];
   }
 
-  /** @returns the number of rows deleted. */
-  async #trim(maxBytes: number): Promise<number> {
-    let excess = this.#segments.reduce((sum, { bytes }) => sum + bytes, -maxBytes);
+  /**
+   * Deletes the oldest copies beyond the budget.
+   * @param maxBytes the chain's capacity.
+   * @param chainBytes the size of the chain without its bulk rows.
+   * @returns the number of rows deleted.
+   */
+  async trim(maxBytes: number, chainBytes: number): Promise<number> {
+    let excess = this.#segments.reduce((sum, { bytes }) => sum + bytes, chainBytes);
+    excess -= BUDGET * maxBytes;
     let through = 0;
     for (const { bytes, to } of this.#segments) {
       if (excess <= 0) break;

@@ -2,6 +2,7 @@
  * Tests the audit log on a store: crashes, full disks, capacity, queries, witnesses and archives.
  * The *floor* is the last row that was archived or dropped.
  */
+import { decode } from '@ipld/dag-cbor';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
 import type { AuditLog } from '../../src/audit/audit-log.ts';
@@ -10,6 +11,7 @@ import type { AuditReader } from '../../src/audit/reader.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
 import { type AuditPart, MAX_RETENTION_MS } from '../../src/audit/schemas.ts';
 import { inheritRpc } from '../../src/audit/witness.ts';
+import { encode } from '../../src/base/codec.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { MemoryNet } from '../support/memory-net.ts';
 import { testSigner } from '../support/world.ts';
@@ -253,6 +255,41 @@ describe('the audit log', () => {
       expect(later.rows[0]!.seq).toBeGreaterThan(all.rows[0]!.seq);
       expect(later).toHaveProperty('deletedBefore');
       expect(await reader.verify()).toMatchObject({ valid: true });
+    });
+
+    it.each([
+      ['in the same run', false, false],
+      ['after a restart', true, false],
+      ['in a log whose bulk rows were not counted', true, true],
+    ])('drops no other row from a full log, %s', async (_, restarts, isUncounted) => {
+      const host = new AuditHost(ann);
+      const options = { maxBytes: 40_000 };
+      let log = await host.open(options);
+      const write = async (action: string, rounds: number): Promise<void> => {
+        for (let round = 0; round < rounds; round++) {
+          for (let n = 0; n < 20; n++) log.append(event(action, { address: `file/${round}/${n}` }));
+          await log.checkpoint();
+        }
+      };
+      const signed = async () => (await host.reader(log).page(SIGNED)).rows;
+      await write('key.signed', 30);
+      await write('record.put', 3);
+      if (isUncounted) {
+        const { bulkBytes: _, ...head } = decode<{ bulkBytes: 0 }>(host.map.get('node!audit')!);
+        host.map.set('node!audit', encode(head));
+      }
+      if (restarts) log = await host.open(options);
+      const before = await signed();
+      expect(before.length).toBeLessThan(600);
+      await write('record.put', 30);
+      expect(log.state.floor).toBeGreaterThan(before.at(-1)!.seq);
+      expect(await signed()).toEqual(before);
+      // The chain is full of bulk rows, and the others still have their whole budget.
+      await write('key.signed', 2);
+      const after = await signed();
+      expect(after[0]!.seq).toBeGreaterThan(before[0]!.seq);
+      expect(Math.abs(after.length - before.length)).toBeLessThan(30);
+      expect(await host.reader(log).verify()).toMatchObject({ valid: true });
     });
 
     it("leaves room in the queue for a key's rows while the disk is full", async () => {
