@@ -247,7 +247,8 @@ export class Records {
         const file = await this.#valueOf(entry, { signal, timeoutMs, stale });
         if (file !== undefined) files.push(file);
       }
-      if (page.next === null) return { files, cursor: first.cursor ?? '0.0' };
+      // The previous release sends no cursor. Unlike 0.0, this one also starts with the deletions.
+      if (page.next === null) return { files, cursor: first.cursor ?? '0.1' };
     }
   }
 

@@ -6,6 +6,7 @@ import { parseSearchPattern } from '../../../src/ucxl/versions/queries/search.ts
 import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/queries/watch.ts';
 import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 import type { VersionStore } from '../../../src/ucxl/versions/store/store.ts';
+import { DELETION } from '../../../src/ucxl/versions/writer.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { putText, type TestHost, TestLan } from './support.ts';
 
@@ -98,7 +99,8 @@ describe('watch', () => {
       expect(watch.cursor).toBe(from);
       const newest = await take(3);
       expect(summarize(newest)).toEqual(['1 2 put', '2 1 put', '3 1 put']);
-      expect(newest.map(({ cursor }) => cursor)).toEqual([from, from, `${a.store.incarnation}.5`]);
+      const [restart, end] = [from === '0.0' ? '0.1' : from, `${a.store.incarnation}.5`];
+      expect(newest.map(({ cursor }) => cursor)).toEqual([restart, restart, end]);
     }
     const { take } = watchOn(a.store, '0.0');
     await take(1);
@@ -107,6 +109,25 @@ describe('watch', () => {
     expect(summarize(await take(1))).toEqual(['3 2 put']);
     await putText(a, 'later', { at: at(2) });
     expect(summarize(await take(1))).toEqual(['2 2 put']);
+  });
+
+  it('reports a deletion to a client that resumes from one of the initial events', async () => {
+    const a = await host();
+    for (const n of [1, 2]) await putText(a, 'x', { at: at(n) });
+    const [first] = await watchOn(a.store, '0.0').take(1);
+    await a.writer.write(parseSearchPattern(at(1)), DELETION, {});
+    await putText(a, 'x', { at: at(3) });
+    expect(summarize(await watchOn(a.store, first?.cursor).take(2))).toEqual(['1 2 rm', '2 1 put']);
+  });
+
+  it('does not advance the cursor past the files that an aborted snapshot left out', async () => {
+    const a = await host();
+    for (let n = 0; n <= 1_000; n++) await putText(a, '', { at: at(n) });
+    const { watch, take, abort } = watchOn(a.store, '0.0');
+    await take(1);
+    abort.abort();
+    const cursors = (await take(Infinity)).map(({ cursor }) => cursor);
+    expect(new Set([...cursors, watch.cursor])).toEqual(new Set(['0.1']));
   });
 
   it("loses nothing when a slow client's queue overflows", async () => {

@@ -211,7 +211,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
         }
         this.#hasSentFiles = isNew;
         if (last !== undefined) yield last;
-        // Repeat the client's own cursor, so that an interrupted snapshot starts over.
+        // This cursor has no position in the feed, so an interrupted snapshot starts over.
         last = {
           address: at,
           version: seq,
@@ -222,11 +222,13 @@ export class Watch implements AsyncIterable<WatchedVersion> {
           ...(isExpiry && { expired: true }),
           ...(!isNew && { lagged: true }),
           ...values[i],
-          cursor: this.#initialCursor,
+          cursor: this.cursor,
         };
       }
       after = page.next;
-    } while (after !== undefined && !signal.aborted);
+      // An incomplete snapshot must not advance the cursor.
+      if (signal.aborted) return end;
+    } while (after !== undefined);
     if (last !== undefined) yield { ...last, cursor: this.#cursorAt(end) };
     this.#next = end;
     return end;
