@@ -9,14 +9,13 @@ import { counted } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
 import type { BzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
-import { sizeText } from '../base/size-text.ts';
 import { type Fix, quoting, run, type Warning, warning } from '../base/warning.ts';
 import type { Blocks } from '../dht/blocks/blocks.ts';
 import type { ReplicaCounts } from '../dht/blocks/replica-ledger.ts';
 import type { ValidatingDatastore } from '../dht/storage/validating-datastore.ts';
 import { FIRST_REJECTION, type Forecast } from '../node/records/growth.ts';
 import type { LogLosses } from '../system/log/buffer.ts';
-import { pathOfAddress } from '../ucxl/file-paths.ts';
+import { largestText } from '../ucxl/versions/largest-addresses.ts';
 import type { AddressSize } from '../ucxl/versions/store/store.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 
@@ -72,11 +71,7 @@ const STORE_NAMES = {
 } as const;
 
 function compactFix(largest: readonly AddressSize[]): Fix {
-  const names = largest.map(
-    ({ at, versions, bytes }) =>
-      `${pathOfAddress(at) ?? at} (${counted(versions, 'version')}, ${sizeText(bytes)})`,
-  );
-  const which = names.length === 0 ? '' : `; the largest files are ${names.join(', ')}`;
+  const which = largest.length === 0 ? '' : `; the largest files are ${largestText(largest)}`;
   return run(
     'bzzz compact PATH --keep N',
     ` to drop old versions, or raise storage.capacity on every host${which}`,

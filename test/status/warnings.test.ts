@@ -27,6 +27,7 @@ import {
 } from '../../src/status/warnings.ts';
 import { policyProgramWarnings } from '../../src/system/policy-program-check.ts';
 import { addressOfPath } from '../../src/ucxl/file-paths.ts';
+import { LargestAddresses } from '../../src/ucxl/versions/largest-addresses.ts';
 import { quotaUsage } from '../../src/ucxl/versions/store/quota.ts';
 import type { AddressSize } from '../../src/ucxl/versions/store/store.ts';
 import { openDisk } from '../dht/support.ts';
@@ -121,8 +122,6 @@ describe('the forecast of a full store', () => {
     const measure = () => ({ records: part(clock.now() - start), contents: 0, large: 0 });
     const growth = new Growth({
       clock,
-      log: quietLogger,
-      store: { largest: async () => [] },
       measure,
     });
     growth.start();
@@ -143,15 +142,15 @@ describe('the forecast of a full store', () => {
     const clock = testClock();
     const search = Promise.withResolvers<readonly AddressSize[]>();
     const largest = vi.fn(() => search.promise);
-    const measure = () => ({ records: 0.9, contents: 0, large: 0 });
-    const growth = new Growth({ clock, log: quietLogger, store: { largest }, measure });
-    const first = growth.largest();
+    const addresses = new LargestAddresses({ clock, log: quietLogger, store: { largest } });
+    const first = addresses.findPromptly();
+    const patient = addresses.find();
     clock.advance(1_000);
-    expect([await first, await growth.largest()]).toEqual([[], []]);
+    expect([await first, await addresses.findPromptly()]).toEqual([[], []]);
     search.resolve([{ at: addressOfPath('beat/0'), versions: 1, bytes: 1 }]);
-    await search.promise;
+    expect(await patient).toHaveLength(1);
     clock.advance(60_000);
-    expect(await growth.largest()).toHaveLength(1);
+    expect(await addresses.findPromptly()).toHaveLength(1);
     expect(largest).toHaveBeenCalledOnce();
   });
 

@@ -5,6 +5,7 @@
  */
 
 import { ownsPrefix } from '../../access/permissions.ts';
+import { loginNameOf } from '../../access/types.ts';
 import {
   allows,
   checkPath,
@@ -87,6 +88,10 @@ export function fileFilter(grant: Grant): ((address: Address) => boolean) | unde
   const login = limitedReader(grant);
   return login && ((address) => coversPath(login, 'read', address));
 }
+
+/** Returns the `by` of a caller's writes: a user's name, or `token NAME`. A local caller has none. */
+export const writtenBy = (caller: string): string | undefined =>
+  caller.startsWith('token ') ? caller : loginNameOf(caller);
 
 /** Like {@link fileFilter}, for the error of a write. A writer may be allowed to read nothing. */
 export const writerFilter = (grant: Grant): ((address: Address) => boolean) | undefined =>

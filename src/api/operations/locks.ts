@@ -3,14 +3,13 @@
  * @module
  */
 import { z } from 'zod';
-import { loginNameOf } from '../../access/types.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Lease, Locks } from '../../node/records/locks.ts';
 import * as s from '../../schemas/schemas.ts';
 import type { NodeContext } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
-import { writerFilter } from '../core/user-access.ts';
+import { writerFilter, writtenBy } from '../core/user-access.ts';
 
 const MAX_WAIT_MS = 30_000;
 
@@ -34,7 +33,7 @@ const locksOf = ({ node: { records }, addresses, clock }: NodeContext): Locks =>
   new Locks({ addresses, clock, versions: records.versions, store: records.files.store });
 
 function withUser<Body>({ body, caller, grant }: Call<unknown, Body>) {
-  const by = loginNameOf(caller);
+  const by = writtenBy(caller);
   return { ...body, isVisible: writerFilter(grant), ...(by !== undefined && { by }) };
 }
 

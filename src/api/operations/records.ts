@@ -6,7 +6,6 @@
  */
 
 import { z } from 'zod';
-import { loginNameOf } from '../../access/types.ts';
 import { allows, checkPath, type Grant, loginOf } from '../../auth/scope.ts';
 import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -29,6 +28,7 @@ import {
   NAMED_FILE,
   NAMED_RECORD,
   writerFilter,
+  writtenBy,
 } from '../core/user-access.ts';
 
 /** The largest version number that an address can hold. */
@@ -164,7 +164,7 @@ function writeOptions(
   const readers = body.readers ?? query.readers;
   const keep = body.keep ?? query.keep;
   const ttlMs = body.ttlMs ?? query.ttlMs;
-  const by = loginNameOf(caller);
+  const by = writtenBy(caller);
   const isVisible = writerFilter(grant);
   return {
     ...(isVisible && { isVisible }),

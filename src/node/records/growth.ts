@@ -1,16 +1,12 @@
 /**
  * Forecasts when the stores of files will be full, by linear extrapolation of their recent growth.
  * Growth counts only as far as it has continued over two consecutive periods, so one upload causes no
- * forecast. The samples are in memory, and use the monotonic clock. It also finds the addresses
- * that use the most space.
+ * forecast. The samples are in memory, and use the monotonic clock.
  * @module
  */
 import { coarseClock } from '../../base/coarse-clock.ts';
-import { errorText } from '../../base/errors.ts';
-import { pause } from '../../base/pause.ts';
 import type { Cancel, Env } from '../../base/ports.ts';
 import { every } from '../../base/task.ts';
-import type { AddressSize, VersionStore } from '../../ucxl/versions/store/store.ts';
 
 /** Version records, small content and large content. */
 const STORES = ['records', 'contents', 'large'] as const;
@@ -25,19 +21,12 @@ export interface Forecast {
   readonly fullInMs: number;
 }
 
-export interface GrowthDeps extends Pick<Env, 'clock' | 'log'> {
-  readonly store: Pick<VersionStore, 'largest'>;
+export interface GrowthDeps extends Pick<Env, 'clock'> {
   readonly measure: () => Fullness;
 }
 
 /** From this part on, one address can have used up its fair share of a store (store/quota.ts). */
 export const FIRST_REJECTION = 0.85;
-
-const NAMED_ADDRESSES = 3;
-/** How long a request waits for the search. It then gets the previous result. */
-const SEARCH_WAIT_MS = 250;
-/** A result is reused for this many times as long as the search took. */
-const REUSE_FACTOR = 100;
 
 const SAMPLE_MS = 5 * 60_000;
 /** The periods in samples: five minutes for steady writers, and an hour and a day for scheduled jobs. */
@@ -49,8 +38,6 @@ export class Growth {
   /** Newest first. */
   readonly #samples: (Fullness & { readonly atMs: number })[] = [];
   #cancel: Cancel | undefined;
-  #largest: readonly AddressSize[] = [];
-  #searchAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: GrowthDeps) {
     this.#deps = deps;
@@ -72,29 +59,6 @@ export class Growth {
       part: now[store],
       fullInMs: this.#fullInMs(store, now[store]),
     }));
-  }
-
-  /** The search reads a row for every address, even a deleted one, so it runs in the background. */
-  async largest(): Promise<readonly AddressSize[]> {
-    const { clock } = this.#deps;
-    if (clock.now() < this.#searchAtMs) return this.#largest;
-    const timer = new AbortController();
-    await Promise.race([this.#search(), pause(clock, SEARCH_WAIT_MS, timer.signal)]);
-    timer.abort();
-    return this.#largest;
-  }
-
-  async #search(): Promise<void> {
-    const { store, clock, log } = this.#deps;
-    const startMs = clock.now();
-    this.#searchAtMs = Number.POSITIVE_INFINITY;
-    try {
-      this.#largest = await store.largest(NAMED_ADDRESSES);
-    } catch (thrown) {
-      // The store reports disk failures itself.
-      log.debug({ error: errorText(thrown) }, 'failed to find the largest files');
-    }
-    this.#searchAtMs = startMs + REUSE_FACTOR * (clock.now() - startMs);
   }
 
   #fullInMs(store: Store, part: number): number {

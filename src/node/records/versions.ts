@@ -225,6 +225,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     writer,
     peerSpace,
     clock,
+    log,
     blocks: deps.blocks,
     hasLargeOfSize: (size) => deps.blocks.own.list().some((one) => one.size === size),
     members,

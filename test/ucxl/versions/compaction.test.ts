@@ -395,7 +395,8 @@ describe('a value that expires', () => {
     for (const [turn, host] of lan.hosts.entries()) {
       const versions = versionsOf(lan, host);
       const expire = versions.expire.bind(versions);
-      new Expiry({ ...host, clock: lan.clock, log, expire, turn: () => turn }).start();
+      const acceptedAt = host.exchange.voter.acceptedAt.bind(host.exchange.voter);
+      new Expiry({ ...host, clock: lan.clock, log, acceptedAt, expire, turn: () => turn }).start();
     }
     const run = async (ms: number): Promise<void> => {
       for (let n = 0; n < ms; n += 5) {
@@ -451,6 +452,19 @@ describe('a value that expires', () => {
   });
 });
 
+it.each(['greedy', 'token ci'])('leaves room for large content beside %s', async (by) => {
+  const { lan, a } = await cluster();
+  const size = 1_000_000;
+  await a.writer.write(parseSeries(PAGE), { pin: pinOf('large'), size, type: 'text/plain', by });
+  const versions = versionsOf(lan, a, {
+    largeSpace: () => ({ used: size, quota: size / 13, capacity: size }),
+  });
+  const deps = { store: new MemoryStore(), self: a.signer.peerId, clock: lan.clock };
+  const resolver = new Resolver({}, { ...deps, versions, rules, log });
+  const put = () => versions.put(resolver, OTHER, new Uint8Array(size), { by, size });
+  expect((await errorOf(put)).message).toMatch(new RegExp(`${by} .*has reached its part`));
+});
+
 describe.each([{ maxBytes: 100_000 }, { maxContentBytes: 30_000 }])(
   'a full store (%o)',
   (quota) => {
@@ -475,6 +489,16 @@ describe.each([{ maxBytes: 100_000 }, { maxContentBytes: 30_000 }])(
         put('x', { by: 'greedy', isVisible: () => false }, `${OTHER}x`),
       );
       expect(hidden.why).not.toContain(PAGE);
+    });
+
+    it('counts each host token as a user of its own', async () => {
+      const { a, b, api } = await cluster(quota);
+      const { put } = api(a);
+      const { message } = await fill((n) => put(`text ${n}`, { by: 'token ci' }, `${OTHER}${n}`));
+      expect(message).toContain(`token ci of ${a.signer.peerId} has reached its part`);
+      await put('another token', { by: 'token cron' });
+      await api(b).put('the same name on another host', { by: 'token ci' });
+      expect((await b.store.topHeads(PAGE, 1))[0]).not.toHaveProperty('by');
     });
 
     it('still renews, deletes, purges and compacts, and then has room again', async () => {

@@ -1,5 +1,5 @@
 /** The settings `versions.keep` and `versions.keep_age` drop what every member allows, and nothing else. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { RetentionRule } from '../../../src/ucxl/versions/erase/member-rules.ts';
 import { VersionRetention } from '../../../src/ucxl/versions/erase/retention.ts';
 import { quietLogger } from '../../support/world.ts';
@@ -88,6 +88,30 @@ it('leaves an address with its own setting alone', async () => {
   lan.clock.advance(DAY);
   await applyPolicy(lan, a);
   expect(await numbersOn(a)).toEqual([1, 2, 3]);
+});
+
+it('makes room only in a nearly full store, and logs a failure', async () => {
+  const { lan, a } = await cluster([{ keep: 1, ageMs: DAY }], { maxContentBytes: 100_000 });
+  const hurry = vi.fn(() => Promise.reject(new Error('broken')));
+  const debug = vi.fn();
+  const retention = new VersionRetention({
+    ...a,
+    clock: lan.clock,
+    log: { ...quietLogger, debug },
+    compactor: { hurry },
+    rules: a.exchange.rules,
+    cautiousWallMs: () => lan.clock.wallMs(),
+    mayWrite: () => true,
+    dropBelow: async () => {},
+  });
+  await retention.makeRoom();
+  expect(hurry).not.toHaveBeenCalled();
+  await write(a, 41);
+  await retention.makeRoom();
+  expect(debug).toHaveBeenCalledWith(
+    { error: expect.stringContaining('broken') },
+    expect.anything(),
+  );
 });
 
 it('ignores age only for the largest addresses of a nearly full store', async () => {

@@ -341,6 +341,7 @@ export function versionsOf(
   return new Versions({
     ...host,
     clock,
+    log: quietLogger,
     cautiousWallMs,
     uploads,
     eraser,

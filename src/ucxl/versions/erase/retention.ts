@@ -52,9 +52,7 @@ export class VersionRetention {
     const failed = (thrown: unknown): void =>
       log.debug({ error: errorText(thrown) }, 'failed to apply the retention policy');
     this.#task = new Task(clock, async ({ signal, sleep }) => {
-      const unsubscribe = deps.store.onAdded(() => {
-        if (this.#isNearlyFull) this.makeRoom().catch(failed);
-      });
+      const unsubscribe = deps.store.onAdded(() => void this.makeRoom());
       for (let ms = FIRST_RUN_MS; await sleep(ms);) {
         const startMs = clock.now();
         const rule = await this.run(signal).catch(failed);
@@ -101,29 +99,30 @@ export class VersionRetention {
   }
 
   /**
-   * If the store is nearly full, frees what the floors and the policy allow.
-   * @throws the errors of a write.
+   * If the store is nearly full, frees what the floors and the policy allow. It only logs a failure,
+   * because a write that has waited for it reports its own.
    */
   makeRoom(): Promise<void> {
-    const { store, rules, compactor, clock } = this.#deps;
-    if (!store.isIndexed) return Promise.resolve();
+    const { store, rules, compactor, clock, log } = this.#deps;
+    if (!store.isIndexed || !this.#isNearlyFull) return Promise.resolve();
     return this.#makingRoom.run('', async () => {
       const startMs = clock.now();
       if (startMs < this.#hopelessUntilMs) return;
       try {
-        if (this.#isNearlyFull) await compactor.hurry();
+        await compactor.hurry();
         const rule = this.#isNearlyFull ? await rules.agreed() : undefined;
         for (const { at } of rule === undefined ? [] : await store.largest(LARGEST)) {
           if (rule === undefined || !this.#isNearlyFull || store.drops.isBehind) break;
           await this.#apply(await store.history(at), rule.keep, undefined);
           await compactor.hurry();
         }
-      } finally {
-        const pauseMs = this.#isNearlyFull
-          ? Math.min(INTERVAL_MS.min, PAUSE_FACTOR * (clock.now() - startMs))
-          : 0;
-        this.#hopelessUntilMs = clock.now() + pauseMs;
+      } catch (thrown) {
+        log.debug({ error: errorText(thrown) }, 'failed to make room in the version store');
       }
+      const pauseMs = this.#isNearlyFull
+        ? Math.min(INTERVAL_MS.min, PAUSE_FACTOR * (clock.now() - startMs))
+        : 0;
+      this.#hopelessUntilMs = clock.now() + pauseMs;
     });
   }
 

@@ -1,6 +1,6 @@
 /**
  * The summary row of each address's history: its floor (floor.ts), its authors and its size. Each
- * user has such a size too. Both change in the same commit as the versions.
+ * user and host token has such a size too. Both change in the same commit as the versions.
  * @module
  */
 import { z } from 'zod';
@@ -106,12 +106,12 @@ export class HistoryChanges {
   }
 
   async #count(version: Version, sign: 1 | -1): Promise<History> {
-    const { at, by, pin, size } = version;
+    const { at, account, pin, size } = version;
     const history = await this.edit(at);
     history.versions = Math.max(0, history.versions + sign);
     const kind = size > LIMITS.contentBytes ? 'large' : 'small';
     const bytes = pin === null ? 0 : chargeOf({ length: size });
-    for (const total of by === undefined ? [history] : [history, await this.ofUser(by)]) {
+    for (const total of account ? [history, await this.ofUser(account)] : [history]) {
       total.records = Math.max(0, total.records + sign * recordBytes(version));
       total[kind] = Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, total[kind] + sign * bytes));
       this.#changed.add(total);
@@ -124,7 +124,10 @@ export class HistoryChanges {
     for (const [at, history] of this.#histories)
       if (this.#changed.has(history))
         this.#batch.put(rowKeys.summary(seriesId(at)), encode(history));
-    for (const [name, size] of this.#users)
-      if (this.#changed.has(size)) this.#batch.put(rowKeys.user(name), encode(size));
+    for (const [name, size] of this.#users) {
+      if (!this.#changed.has(size)) continue;
+      if (size.records === 0) this.#batch.del(rowKeys.user(name));
+      else this.#batch.put(rowKeys.user(name), encode(size));
+    }
   }
 }

@@ -40,7 +40,8 @@ const SHARE = 1 / 2;
 const RESERVE = { records: 2, small: 5 / 4 } as const;
 /**
  * An address or a user may use this many times the room that is left. One of them can thus take
- * most of an empty store, but each leaves a part of the room for the others.
+ * most of an empty store, but each leaves a part of the room for the others. A host token counts as
+ * a user.
  */
 const FAIR_USE = { address: 6, user: 12 } as const;
 /** From this part of a quota on, hosts free what they may at once. It is below what `FAIR_USE` allows. */
@@ -52,6 +53,12 @@ export const MAKE_ROOM =
 /** A content of this size, such as a lock's, is exempt even if it is larger than the one that it replaces. */
 const TINY_BYTES = 1_024;
 
+type HistorySize = Readonly<Record<'versions' | 'small' | 'large', number>>;
+
+/** Whether a content is no larger than the average of an address's versions. */
+export const isUsualSize = (size: number, { versions, small, large }: HistorySize): boolean =>
+  size * versions <= small + large;
+
 /**
  * Whether a version is a deletion or a compaction record, or takes the place of an older version that
  * is about as large.
@@ -59,12 +66,11 @@ const TINY_BYTES = 1_024;
  */
 export function isExempt(
   { pin, floor, size }: Pick<Version, 'pin' | 'floor' | 'size'>,
-  history?: { readonly floor?: Floor } & Readonly<Record<'versions' | 'small' | 'large', number>>,
+  history?: { readonly floor?: Floor } & HistorySize,
 ): boolean {
   if (pin === null) return true;
   if (firstKept(floor) <= firstKept(history?.floor)) return false;
-  if (history === undefined || size <= TINY_BYTES) return true;
-  return size * history.versions <= history.small + history.large;
+  return history === undefined || size <= TINY_BYTES || isUsualSize(size, history);
 }
 
 /** Bytes used per author. */

@@ -17,7 +17,7 @@
  * | `A/<the same>` | the same if that version is a deletion; void while there is a row in `a/` |
  * | `m/<series id>` | the summary of the history (histories.ts) |
  * | `j/<series id>` | a peer's statement of a floor, on which a version after a gap was admitted |
- * | `mu/<user>` | the bytes of a user's versions |
+ * | `mu/<user>` | the bytes of the versions of a user or host token |
  * | `z/r/<pin>/<n>` | empty; the version has this content |
  * | `e/<address>` | empty; the latest version has a time to live |
  * | `d/<address>` | empty; the address may have versions to drop |

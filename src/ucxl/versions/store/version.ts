@@ -48,7 +48,10 @@ export interface VersionBody {
   readonly request?: string;
   /** Set on a deletion that also erases the content of earlier versions (purge-rule.ts). */
   readonly isPurge?: true;
-  /** The user for whom the author wrote the version, according to the author. */
+  /**
+   * The user for whom the author wrote the version, according to the author. It can also sign
+   * `token NAME` here, which a `Version` has only in `account`.
+   */
   readonly by?: string;
   /**
    * Set on an unconditional write whose author first read a quorum. Its rank then puts it after
@@ -72,6 +75,8 @@ export interface Version extends VersionBody {
   readonly id: VersionId;
   readonly author: PeerId;
   readonly envelope: Uint8Array;
+  /** The user or host token that the version counts against. */
+  readonly account?: string;
 }
 
 /** A stored envelope with its id, which need not be computed again. */
@@ -109,6 +114,19 @@ const schema = wireObject({
   expiry: z.unknown().optional(),
   compaction: z.unknown().optional(),
 });
+
+const TOKEN_CALLER = /^token [\w.-]{1,64}$/;
+
+/** Returns the `account` for a signed `by`. Tokens of different hosts are unrelated, whatever their names. */
+export function accountOf(by: unknown, author: PeerId): string | undefined {
+  if (typeof by !== 'string') return undefined;
+  if (TOKEN_CALLER.test(by)) return `${by} of ${author}`;
+  return LOGIN_NAME.test(by) ? by : undefined;
+}
+
+/** Names an account in a message. */
+export const accountText = (account: string): string =>
+  LOGIN_NAME.test(account) ? `user ${account}` : account;
 
 const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`;
 
@@ -182,6 +200,7 @@ function read(
   const { ttl, expiry, compaction } = body;
   const floor = body.floor === undefined ? undefined : floorSchema.safeParse(body.floor).data;
   const hasTtl = typeof ttl === 'number' && ttl >= LIMITS.minTtlMs && ttl <= LIMITS.maxTtlMs;
+  const account = accountOf(by, signer);
   return {
     id,
     author: signer,
@@ -195,7 +214,7 @@ function read(
     parents: parents.map((id) => toHex(id) as VersionId),
     ...(request === undefined ? {} : { request: toHex(request) }),
     ...(purge === true && pin === null && { isPurge: true as const }),
-    ...(typeof by === 'string' && LOGIN_NAME.test(by) && { by }),
+    ...(account !== undefined && { account, ...(account === by && { by: account }) }),
     ...(ordered === true && { isOrdered: true as const }),
     ...(floor && { floor: { ...floor, marks: below(floor.marks, seq) } }),
     ...(hasTtl && pin !== null && { ttlMs: ttl }),

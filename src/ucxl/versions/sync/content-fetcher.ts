@@ -21,7 +21,6 @@ import { fanOut } from '../../../dht/kad/fan-out.ts';
 import type { FetchedContent } from '../../version-reader.ts';
 import type { Purges } from '../erase/purges.ts';
 import type { ContentStore } from '../store/content-store.ts';
-import type { VersionStore } from '../store/store.ts';
 import type { Want, WantList } from '../store/want-list.ts';
 import { type SyncDeps, VersionSyncClient } from './sync-client.ts';
 import { MAX_WANTS } from './wire.ts';
@@ -30,7 +29,6 @@ export interface ContentFetcherDeps extends SyncDeps {
   readonly contents: ContentStore;
   readonly wantList: WantList;
   readonly purges?: Pick<Purges, 'settleContents'>;
-  readonly store: Pick<VersionStore, 'hasFloors' | 'isIndexed' | 'isReferenced'>;
   readonly reserve?: Pick<DiskReserve, 'refusal'> | undefined;
 }
 
@@ -198,14 +196,13 @@ export class SmallContentFetcher {
 
   /** Filters out wants whose content has since arrived, or is no longer needed. */
   async #stillMissing(wants: readonly Want[]): Promise<readonly Want[]> {
-    const { contents, purges, store } = this.#deps;
+    const { contents, purges } = this.#deps;
     // The versions that just arrived may have purged a content, or made it live again.
     if (purges !== undefined) await purges.settleContents(wants.map(({ pin }) => pin));
     const isResolved = async ({ pin }: Want): Promise<boolean> =>
       (await contents.refuses(pin)) ||
       (await contents.has(pin)) ||
-      (await contents.tombstone(pin)) !== undefined ||
-      (store.hasFloors && store.isIndexed && !(await store.isReferenced(pin)));
+      (await contents.tombstone(pin)) !== undefined;
     const resolved = await Promise.all(wants.map(isResolved));
     return wants.filter((_, i) => resolved[i] === false);
   }
