@@ -257,9 +257,9 @@ describe('compact', () => {
     let a = await lan.add('a');
     await write([a], 300);
     await putText(a, 'a 1', { at: OTHER });
-    for (const prefix of ['m/', 'z/r/', 'unindexed'])
+    for (const prefix of ['m/', 'R/', 'unindexed'])
       for (const [key] of await Array.fromAsync(a.kv.entries(prefix))) await a.kv.del(key);
-    for (const key of ['x', 'x/1/pin', 'n/pin/1']) await a.kv.put(key, new Uint8Array());
+    for (const key of ['x', 'x/1/pin', 'n/pin/1', 'z/r/pin/1']) await a.kv.put(key, new Uint8Array());
     a = await lan.restart(a);
     const compact = () => versionsOf(lan, a).compact(parseConcrete(PAGE), 1, { mayDrop: true });
     expect((await errorOf(compact)).code).toBe('BUSY');

@@ -12,6 +12,7 @@ import type { WriteBatch } from '../../../base/write-batch.ts';
 import { seriesId } from '../../address.ts';
 import { chargeOf } from './content-store.ts';
 import { floorSchema, markOf, mergeVectors, vectorSchema } from './floor.ts';
+import { addReference, removeReference } from './references.ts';
 import { rowKeys } from './rows.ts';
 import type { Version } from './version.ts';
 
@@ -96,13 +97,13 @@ export class HistoryChanges {
     const history = await this.#count(version, 1);
     history.seen = mergeVectors(history.seen, [markOf(version)]);
     history.swept = Math.min(history.swept, version.seq);
-    if (version.pin !== null) this.#batch.put(rowKeys.reference(version.pin, n), new Uint8Array());
+    if (version.pin !== null) await addReference(this.#batch, version.pin, n);
   }
 
   async remove(version: Version, n: number): Promise<void> {
     const history = await this.#count(version, -1);
     history.missedUpTo = Math.max(history.missedUpTo, n + 1);
-    if (version.pin !== null) this.#batch.del(rowKeys.reference(version.pin, n));
+    if (version.pin !== null) await removeReference(this.#batch, version.pin, n);
   }
 
   async #count(version: Version, sign: 1 | -1): Promise<History> {

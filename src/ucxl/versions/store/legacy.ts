@@ -14,8 +14,8 @@ import type { Version } from './version.ts';
 
 const KEY = 'unindexed';
 const BATCH_SIZE = 256;
-/** The indexes with which a retention policy once deleted only contents. */
-const OBSOLETE_PREFIXES = ['n/', 'x'];
+/** The indexes of contents that retention and purges kept in those formats. */
+const OBSOLETE_PREFIXES = ['n/', 'x', 'z/r'];
 
 const schema = z.strictObject({ next: field.uint, end: field.uint });
 /** A range of feed offsets. */

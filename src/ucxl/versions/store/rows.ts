@@ -18,15 +18,15 @@
  * | `m/<series id>` | the summary of the history (histories.ts) |
  * | `j/<series id>` | a peer's statement of a floor, on which a version after a gap was admitted |
  * | `mu/<user>` | the bytes of the versions of a user or host token |
- * | `z/r/<pin>/<n>` | empty; the version has this content |
+ * | `R/<pin>` | the versions that have this content (references.ts) |
  * | `e/<address>` | empty; the latest version has a time to live |
  * | `d/<address>` | empty; the address may have versions to drop |
  * | `y/<id>` | a dropped version, until it is deleted (drops.ts) |
  * | `holes` | the number of dropped versions; absent until the store has a floor |
- * | `unindexed` | the range of offsets that `m/`, `mu/` and `z/r/` do not include yet |
+ * | `unindexed` | the range of offsets that `m/`, `mu/` and `R/` do not include yet |
  * | `r/<request>` | the highest-ranked version with that request id |
  * | `q/<hash>` | for a reused request id: like `r/`, per address and per address and content |
- * | `t/<hash>` | the highest of a set of duplicates, and whether any of them has a child |
+ * | `t/<hash>` | a set of duplicates, and which of them have a child |
  * | `s/<first byte of id>` | the range digest: count and sum of those ids |
  * | `u/<author>` | the bytes used by the author's versions |
  * | `runs` | the feed's incarnations, one per daemon start |
@@ -79,8 +79,8 @@ export const rowKeys = {
   reported: (sid: string) => `j/${sid}`,
   summary: (sid: string) => `m/${sid}`,
   user: (name: string) => `mu/${name}`,
-  references: (pin: string) => `z/r/${pin}/`,
-  reference: (pin: string, n: number) => `z/r/${pin}/${padded(n)}`,
+  references: (pin: string) => `R/${pin}`,
+  reference: (pin: string, n: number) => `R/${pin}/${padded(n)}`,
   expiring: (at: string) => `e/${at}`,
   due: (at: string) => `d/${at}`,
   dropped: (id: VersionId | string) => `y/${id}`,

@@ -66,6 +66,7 @@ import {
   type QuotaState,
   type VersionWrite,
 } from './quota-check.ts';
+import { referencesOf } from './references.ts';
 import { highestOfRequest } from './request-index.ts';
 import {
   type Content,
@@ -337,9 +338,8 @@ export class VersionStore {
   }
 
   /** Yields the feed offsets of the versions that have a content. See `indexed`. */
-  async *references(pin: string): AsyncGenerator<number> {
-    const prefix = rowKeys.references(pin);
-    for await (const [key] of this.#deps.kv.entries(prefix)) yield Number(key.slice(prefix.length));
+  references(pin: string): AsyncGenerator<number> {
+    return referencesOf(this.#deps.kv, pin);
   }
 
   /** Like `references`, but yields the versions. */
