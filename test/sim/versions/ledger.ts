@@ -166,16 +166,12 @@ export class Ledger {
     kept: readonly Version[],
     conflicts: Map<object, number>,
   ) {
-    const dropped = this.versionsAt(at).filter(({ id }) => !kept.some((one) => one.id === id));
     const states = await Promise.all(
       services.map(async ({ store }) => {
         const latest = await store.latest(parseSeries(at));
         const all = await store.topHeads(at, 64);
         conflicts.set(store, (conflicts.get(store) ?? 0) + Number(all.length > 1));
-        // A copy of a dropped write is a head only on the hosts that had forgotten that write.
-        const heads = all
-          .filter((one, i) => i === 0 || !dropped.some((other) => areDuplicates(one, other)))
-          .map(({ seq, id }) => `${seq} ${id.slice(0, 8)}`);
+        const heads = all.map(({ seq, id }) => `${seq} ${id.slice(0, 8)}`);
         const { versions, floor } = await store.history(at);
         if (versions !== kept.length)
           this.#fail(`${at} counts ${versions} of ${kept.length} versions`);

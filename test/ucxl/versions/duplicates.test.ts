@@ -9,7 +9,7 @@ import { Mainline } from '../../../src/ucxl/versions/store/mainline.ts';
 import { byRank, signVersion, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import { checkAppearsOnce, checkEvents } from '../../sim/versions/once.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
-import { CLUSTER, PAGE, type TestHost, TestLan, versionsOf } from './support.ts';
+import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
 const fail = (message: string): never => expect.fail(message);
 const requestOf = (write: number): string => write.toString(16).padStart(32, '0');
@@ -155,6 +155,44 @@ describe('a write that several hosts accepted', () => {
     client.isNew({ ...event, pin: 'x', writeId: 's' });
     expect(client.isNew(event)).toBe(false);
     expect(client.isNew({ ...event, repeated: true })).toBe(true);
+  });
+});
+
+describe('a copy whose duplicate is dropped', () => {
+  const headsOn = async ({ store }: TestHost) =>
+    (await store.topHeads(PAGE, 9)).map(({ id }) => id);
+
+  it.each(['stored', 'dropped', 'deleted'])(
+    'is a head on every host, also if it arrives when that one is %s',
+    async (state) => {
+      const [lan, a, b] = await twoHosts();
+      await putText(a, 'first', { keep: 1 });
+      lan.cut = () => true;
+      const late = await accept(b, 1);
+      await accept(a, 1);
+      const { version: next } = await putText(a, 'next');
+      if (state === 'dropped') await (await a.store.drops.nextBatch(9)).commit();
+      if (state === 'deleted') await a.compactor.flush();
+      await a.store.add([late]);
+      await a.compactor.flush();
+      lan.cut = () => false;
+      await lan.syncAll();
+      for (const host of [a, b])
+        expect([await headsOn(host), host.store.total.conflicts]).toEqual([[next.id, late.id], 1]);
+      await putText(a, 'merged');
+      const { version } = await putText(b, 'counted', { require: 'quorum', ifVersion: 4 });
+      expect([await headsOn(a), a.store.total.conflicts]).toEqual([[version.id], 0]);
+    },
+  );
+
+  it('is no head if the floor covers it too', async () => {
+    const [lan, a, b] = await twoHosts();
+    lan.cut = () => true;
+    for (const write of [1, 2, 4]) await accept(a, write);
+    await a.store.add([await accept(b, 3), await accept(b, 1)]);
+    const { version } = await putText(a, 'next', { keep: 1 });
+    await (await a.store.drops.nextBatch(2)).commit();
+    expect([a.store.count, await headsOn(a)]).toEqual([4, [version.id]]);
   });
 });
 

@@ -74,6 +74,20 @@ export function saveLatest(batch: WriteBatch, address: Address, row: LatestRow):
   batch.put(row.pin === null ? rowKeys.deleted(key) : key, encode(row));
 }
 
+/** Makes a stored version a head, unless it is one. */
+export async function addHead(batch: WriteBatch, version: Version): Promise<Totals> {
+  const key = rowKeys.head(seriesId(version.at), version);
+  const address = parseSeries(version.at);
+  const offset = await batch.get(rowKeys.id(version.id));
+  const latest = await loadLatest(batch, address);
+  if (offset === undefined || latest === undefined || (await batch.get(key)) !== undefined)
+    return { addresses: 0, conflicts: 0 };
+  batch.put(key, offset);
+  const open = latest.open + Number(latest.id !== version.id);
+  saveLatest(batch, address, { ...latest, marked: latest.marked + 1, open });
+  return { addresses: 0, conflicts: Number(latest.open === 1 && open === 2) };
+}
+
 /** Removes a version that is not the latest from the heads, if it is one. */
 export async function removeHead(batch: WriteBatch, version: Version): Promise<Totals> {
   const key = rowKeys.head(seriesId(version.at), version);

@@ -8,7 +8,8 @@
  * *Duplicates* are versions with the same address, content and request id: one client write that
  * two disconnected hosts both accepted. Only the highest-ranked duplicate can be a head, and a
  * child of any duplicate supersedes all of them. The highest-ranked version of an address is its
- * *latest* version, even if that version was superseded through a duplicate.
+ * *latest* version, even if that version was superseded through a duplicate. A dropped version is no
+ * longer a duplicate of anything, because some hosts have never had it.
  *
  * A version needs its parents, unless a peer has reported that it dropped them, and a signed floor
  * (floor.ts) confirms that versions were dropped. Such a version follows a *gap*. The heads that the
@@ -26,6 +27,7 @@ import type { WriteBatch } from '../../../base/write-batch.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import {
+  addHead,
   type LatestEntry,
   type LatestRow,
   loadLatest,
@@ -36,7 +38,7 @@ import {
 import { below, covers, type Floor, firstKept, mergeFloors } from './floor.ts';
 import { mayLackParent, type ReportedFloor } from './gaps.ts';
 import type { HistoryChanges } from './histories.ts';
-import { indexRequest, readDuplicatesRow } from './request-index.ts';
+import { indexRequest, loadCopies, saveCopies } from './request-index.ts';
 import { encodeFeedRow, rowKeys } from './rows.ts';
 import { byRank, type Rank, type Version } from './version.ts';
 
@@ -207,6 +209,26 @@ async function removeCoveredHeads(
       context.addToTotals(await removeHead(batch, head));
 }
 
+/**
+ * Takes a dropped version out of its set of duplicates. Another copy can then become a head, as it is
+ * on a host that has never had the dropped one.
+ */
+export async function dropDuplicate(
+  batch: WriteBatch,
+  version: Version,
+  context: Pick<AdmissionContext, 'version' | 'histories' | 'addToTotals'>,
+): Promise<void> {
+  const copies = await loadCopies(batch, version);
+  const others = copies.filter(({ id }) => id !== version.id);
+  if (others.length === copies.length) return;
+  saveCopies(batch, version, others);
+  const [highest] = others;
+  if (highest === undefined || others.some(({ named }) => named)) return;
+  const head = await context.version(highest.id);
+  const { floor } = await context.histories.of(version.at);
+  if (head !== undefined && !covers(floor, head)) context.addToTotals(await addHead(batch, head));
+}
+
 const refused = (message: string): Admission => ({
   state: 'refused',
   reason: new BzzzError('BAD_MESSAGE', message),
@@ -293,24 +315,25 @@ class Insertion {
     if (request === undefined) return true;
     const batch = this.#batch;
     await indexRequest(batch, this.#version, (id) => this.#context.version(id));
-    const key = rowKeys.duplicates(this.#version);
-    const row = await batch.get(key);
-    const highest = row === undefined ? undefined : readDuplicatesRow(row);
+    const copies = await loadCopies(batch, this.#version);
+    saveCopies(batch, this.#version, [...copies, { id, seq, named: false }]);
+    const [highest] = copies;
     this.#copyOf = highest;
     if (highest !== undefined && byRank(highest, this.#version) < 0) return false;
     if (highest !== undefined) await this.#removeHead(highest);
-    const named = highest?.named ?? false;
-    batch.put(key, encode({ id, seq, named }));
-    return !named;
+    return !copies.some(({ named }) => named);
   }
 
   /** Marks a parent and its duplicates as superseded, so that none of them is a head. */
   async #supersede(parent: Version): Promise<void> {
-    const key = rowKeys.duplicates(parent);
-    const row = parent.request === undefined ? undefined : await this.#batch.get(key);
-    if (row === undefined) return this.#removeHead(parent);
-    const highest = readDuplicatesRow(row);
-    this.#batch.put(key, encode({ ...highest, named: true }));
+    const { id, seq } = parent;
+    const copies = await loadCopies(this.#batch, parent);
+    const [highest] = copies;
+    if (highest === undefined) return this.#removeHead(parent);
+    const others = copies.filter((copy) => copy.id !== id);
+    const isListed = others.length < copies.length;
+    if (!isListed && (await this.#batch.get(rowKeys.id(id))) === undefined) return;
+    saveCopies(this.#batch, parent, [...others, { id, seq, named: true }]);
     await this.#removeHead(highest);
   }
 

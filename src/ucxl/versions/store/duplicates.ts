@@ -17,7 +17,7 @@ import type { KeyValue } from '../../../base/ports.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import { latestVersion, Mainline, type ReadableVersions } from './mainline.ts';
-import { readDuplicatesRow } from './request-index.ts';
+import { loadCopies } from './request-index.ts';
 import { isCorruption, rankInKey, readNumber, rowKeys } from './rows.ts';
 import { areDuplicates, byRank, type Rank, type Version } from './version.ts';
 
@@ -244,8 +244,7 @@ export class Duplicates {
       if (++rows % YIELD_EVERY === 0) await nextTurn();
       const version = await this.#load(id);
       if (version?.request === undefined) continue;
-      const row = await kv.get(rowKeys.duplicates(version));
-      const highest = row === undefined ? version : readDuplicatesRow(row);
+      const [highest = version] = await loadCopies(kv, version);
       if (highest.id !== id) await this.#link(index, version, highest);
     }
     return index;

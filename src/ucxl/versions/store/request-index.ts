@@ -16,17 +16,51 @@ type LoadVersion = (id: VersionId) => Promise<Version | undefined>;
 
 const ROW_BYTES = 8_192;
 const requestRow = z.strictObject({ id: field.hash<VersionId>(), seq: field.uint });
-const duplicatesRow = z.strictObject({
-  id: field.hash<VersionId>(),
-  seq: field.uint,
-  named: z.boolean(),
-});
+const copyRow = requestRow.extend({ named: z.boolean() });
+const duplicatesRow = copyRow.extend({ lower: z.array(copyRow).exactOptional() });
+/** Only a faulty member makes more copies of one write. */
+const MAX_LISTED_COPIES = 32;
+
+/** One of a set of duplicates. `named` is true if it has a child. */
+export type ListedCopy = z.output<typeof copyRow>;
 
 const readRequestRow = (row: Uint8Array): Rank =>
   decode('request index row', requestRow, row, ROW_BYTES);
-/** Decodes the highest of a set of duplicates. `named` is true if any of them has a child. */
-export const readDuplicatesRow = (row: Uint8Array): z.output<typeof duplicatesRow> =>
-  decode('duplicate versions row', duplicatesRow, row, ROW_BYTES);
+
+/**
+ * Returns the copies of a version's write that are not dropped, highest first. The highest can stand
+ * for others that are not listed.
+ */
+export async function loadCopies(
+  rows: Pick<KeyValue, 'get'>,
+  version: Version,
+): Promise<readonly ListedCopy[]> {
+  const row =
+    version.request === undefined ? undefined : await rows.get(rowKeys.duplicates(version));
+  if (row === undefined) return [];
+  const { lower = [], ...highest } = decode(
+    'duplicate versions row',
+    duplicatesRow,
+    row,
+    ROW_BYTES,
+  );
+  return [highest, ...lower];
+}
+
+export function saveCopies(
+  batch: WriteBatch,
+  version: Version,
+  copies: readonly ListedCopy[],
+): void {
+  const key = rowKeys.duplicates(version);
+  const [highest, ...lower] = copies.toSorted(byRank);
+  if (highest === undefined) {
+    batch.del(key);
+    return;
+  }
+  const named = [highest, ...lower.splice(MAX_LISTED_COPIES)].some((copy) => copy.named);
+  batch.put(key, encode({ ...highest, named, ...(lower.length > 0 && { lower }) }));
+}
 
 /**
  * Indexes a version by its request id. If another version has the same request id, both versions
@@ -70,14 +104,13 @@ async function keepHighest(
 export async function unindexRequest(batch: WriteBatch, version: Version): Promise<void> {
   const { id, at, request } = version;
   if (request === undefined) return;
-  const remove = async (key: string, read: (row: Uint8Array) => Rank): Promise<void> => {
+  const remove = async (key: string): Promise<void> => {
     const row = await batch.get(key);
-    if (row !== undefined && read(row).id === id) batch.del(key);
+    if (row !== undefined && readRequestRow(row).id === id) batch.del(key);
   };
-  await remove(rowKeys.request(request), readRequestRow);
-  await remove(rowKeys.duplicates(version), readDuplicatesRow);
-  await remove(rowKeys.sharedRequest(request, at), readRequestRow);
-  await remove(rowKeys.sharedRequest(request, at, version), readRequestRow);
+  await remove(rowKeys.request(request));
+  await remove(rowKeys.sharedRequest(request, at));
+  await remove(rowKeys.sharedRequest(request, at, version));
 }
 
 /** Returns the highest-ranked of the closest matches. See `VersionStore.ofRequest`. */
