@@ -263,6 +263,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     ...storage,
     clock,
     log,
+    acceptedAt: (id) => exchange.voter.acceptedAt(id),
     expire: (value) => versions.expire(value),
     turn() {
       if (!mayWriteShared()) return -1;

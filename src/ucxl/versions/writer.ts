@@ -18,9 +18,10 @@
  * @module
  */
 
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { OR_WRITE_OFFLINE } from '../../base/hints.ts';
+import { LOWER_ACK, OR_WRITE_OFFLINE } from '../../base/hints.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
@@ -132,6 +133,8 @@ const READ_VALID_MS = 1_000;
 /** How long to keep pushing a version if the roster changed, or a member lacks its parents. */
 const REPEAT_MS = 2_000;
 
+const MAX_LEASES = 4_096;
+
 /** How often a write tries again when the voters have chosen another version. */
 const MAX_VOTES = { conditional: 3, unconditional: 64 } as const;
 
@@ -149,12 +152,16 @@ const needsOf = (content: Uint8Array | undefined): Needs => ({
 interface Committed extends Pick<WriteResult, 'version'> {
   /** For a reserved write, the voters, a majority of which must confirm the version. */
   readonly voters?: readonly PeerId[];
+  /** Whether the voters were already asked to confirm it once. */
+  readonly isRepeat?: true;
 }
 
 export class VersionWriter {
   readonly #deps: VersionWriterDeps;
   readonly #queue = new KeyQueue();
   readonly #rates = new TokenBuckets(1);
+  /** The address, number and time of the recent versions with a time to live. */
+  readonly #leases = new BoundedMap<string, true>(MAX_LEASES);
 
   constructor(deps: VersionWriterDeps) {
     this.#deps = deps;
@@ -472,14 +479,22 @@ export class VersionWriter {
   ): Version {
     const { signer, clusterId, clock } = this.#deps;
     const { pin, size, type, request, isPurge, isExpiry, by } = input;
+    const seq = 1 + (heads[0]?.seq ?? 0);
+    let timeMs = input.timeMs ?? clock.wallMs();
+    if (fields.ttlMs !== undefined) {
+      // Voters time a version from when they accept it. After the wall clock was set back, this one
+      // could equal an earlier, undecided attempt, and would then expire early.
+      while (this.#leases.get(`${at} ${seq} ${timeMs}`)) timeMs++;
+      this.#leases.set(`${at} ${seq} ${timeMs}`, true);
+    }
     return signVersion(signer, clusterId, {
       at,
       pin,
       size,
       type,
-      timeMs: input.timeMs ?? clock.wallMs(),
+      timeMs,
       parents: heads.map(({ id }) => id),
-      seq: 1 + (heads[0]?.seq ?? 0),
+      seq,
       ...(request === undefined ? {} : { request }),
       ...(isPurge && { isPurge }),
       ...(by && { by }),
@@ -510,18 +525,19 @@ export class VersionWriter {
 
   /** Pushes the version, and returns soon after a majority has it. The other pushes continue. */
   async #replicate(
-    { version, voters }: Committed,
+    { version, voters, isRepeat }: Committed,
     content: Uint8Array | undefined,
-    { require: required, optimistic }: WriteOptions,
+    options: WriteOptions,
     isReplicated: boolean,
   ): Promise<WriteOutcome> {
+    const { require: required, optimistic } = options;
     const { exchange, signer, clock, members, peerSpace } = this.#deps;
     const holders = new Set([signer.peerId]);
     const quorum = exchange.beginWrite();
     const confirmed = new Set<PeerId>();
     const refused: Refusal[] = [];
     const needs = needsOf(content);
-    peerSpace?.charge(needs);
+    if (!isRepeat) peerSpace?.charge(needs);
     if (voters !== undefined && (await exchange.reservations.confirms(version, voters)))
       confirmed.add(signer.peerId);
     const isWon = (): boolean => voters === undefined || hasMajority(voters, confirmed);
@@ -531,11 +547,26 @@ export class VersionWriter {
       if (!timer.isPending) timer.set(ms, () => enough.resolve());
     };
     const answered = new Set<PeerId>();
+    // A voter that lacks the reservation does not confirm. Reserving again is faster than the
+    // timeout of a stalled voter, which the heir of a lock cannot wait for.
+    const mayRepeat = (): boolean =>
+      version.ttlMs !== undefined && !isRepeat && !isWon() && hasMajority(voters ?? [], holders);
+    const check = (): void => {
+      if (!quorum.isComplete) {
+        // Acknowledgments from a newer roster do not count, and a stalled member may send none.
+        if (quorum.hasRosterChanged) keepPushing();
+        return;
+      }
+      if (mayRepeat()) end(STRAGGLER_WAIT_MS);
+      if (!isWon()) return;
+      // No user waits for an expiry, but other expiries may.
+      if (version.isExpiry || exchange.promptPeers().every((other) => answered.has(other)))
+        enough.resolve();
+      else end(STRAGGLER_WAIT_MS);
+    };
     const onAnswer = (peer: PeerId): void => {
       answered.add(peer);
-      if (!isWon() || !quorum.isComplete) return;
-      if (exchange.promptPeers().every((other) => answered.has(other))) enough.resolve();
-      else end(STRAGGLER_WAIT_MS);
+      check();
     };
     const onAck: AckListener = (peer, { lacksContent, isConfirmed, status }) => {
       if (!lacksContent) {
@@ -552,12 +583,13 @@ export class VersionWriter {
     const mustComplete = required === 'quorum';
     const repeat = (): Promise<void> => quorum.complete(version, content, REPEAT_MS, onAck);
     let repeated: Promise<void> | undefined;
-    // A slow host's own writes reach some members late. They cannot store a successor before then.
-    const onEarly = (): void => {
-      if (mustComplete) repeated ??= repeat();
+    const keepPushing = (): void => {
+      if (mustComplete) repeated ??= repeat().then(check);
     };
     if (isReplicated) {
-      const pushed = exchange.pusher.push(version, content, onAck, { onRefusal, onEarly });
+      // A slow host's own writes reach some members late. They cannot store a successor before then.
+      const listeners = { onRefusal, onEarly: keepPushing };
+      const pushed = exchange.pusher.push(version, content, onAck, listeners);
       if (optimistic === true && voters === undefined) end(0);
       await Promise.race([pushed.then(() => repeated), enough.promise]);
       if (mustComplete && quorum.hasRosterChanged) await repeat();
@@ -566,6 +598,18 @@ export class VersionWriter {
       void exchange.pusher.push(version, content, () => {});
     }
     timer.clear();
+    if (mayRepeat() && !(await this.#deps.store.isCovered(version))) {
+      const vote = { isReplicated, sinceMs: clock.now() };
+      // If this fails, the error below explains that the version is stored but not confirmed.
+      const now = await exchange.proposer.reserveStored(version, vote).catch(() => undefined);
+      if (now !== undefined)
+        return this.#replicate(
+          { version, voters: now, isRepeat: true },
+          content,
+          options,
+          isReplicated,
+        );
+    }
     const all = members();
     const need = quorumSizes(all.length, all.length);
     // After a change of the roster, a quorum can be larger than a majority.
@@ -585,7 +629,7 @@ export class VersionWriter {
       `version ${version.seq} was stored, but only reached acknowledgment level ${outcome.ack}`,
       {
         why: `the version is on ${holders.size} of ${all.length} hosts, and will be replicated to the others later`,
-        hint: 'start more hosts, or specify a lower level with --ack',
+        hint: LOWER_ACK,
         details: { ...outcome, required, version: version.seq },
       },
     );

@@ -193,6 +193,7 @@ export class Process implements DiskUser {
     });
     const expiry = new Expiry({
       ...parts,
+      acceptedAt: (id) => exchange.voter.acceptedAt(id),
       expire: (value) => versions.expire(value),
       turn: () => voters.filter((id) => id === self || connected().includes(id)).indexOf(self),
     });

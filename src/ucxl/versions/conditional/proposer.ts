@@ -19,6 +19,7 @@ import type { Version } from '../store/version.ts';
 import type { Pusher } from '../sync/pusher.ts';
 import { type BallotStore, type OpenBallot, PROMISE_KEEP_MS } from './ballot-store.ts';
 import { type Proposal, proposalFor } from './ballots.ts';
+import { isLease, type LeaseTiming } from './lease-timing.ts';
 import type { Claim, Granted, ReservationClient, ReserveOptions } from './reservation-client.ts';
 import type { ReservationVoter } from './reservation-voter.ts';
 import { RESERVATION_TTL_MS, SLOW_RESERVATION_MS } from './reservations.ts';
@@ -30,15 +31,22 @@ export interface ProposerDeps extends Pick<Env, 'clock' | 'log'> {
   readonly voter: Pick<ReservationVoter, 'undecided'>;
   readonly pusher: Pick<Pusher, 'push'>;
   readonly speed: Pick<PeerSpeed, 'isSlow'>;
+  readonly leaseTiming: () => LeaseTiming;
   readonly voters: () => readonly PeerId[];
   readonly isEnabled: () => boolean;
 }
 
-export interface ProposeOptions extends Omit<ReserveOptions, 'round' | 'isLastTry'> {
+export interface ProposeOptions
+  extends Omit<ReserveOptions, 'round' | 'isLastTry' | 'contestedMs'> {
   /** When the write began to wait, on the monotonic clock. */
   readonly sinceMs: number;
   /** Awaited before the voters are asked to accept the version, which others can then complete. */
   readonly beforeAccept?: ((version: Version) => Promise<void>) | undefined;
+}
+
+interface VoteOptions extends ProposeOptions, Pick<ReserveOptions, 'round'> {
+  /** Set for a value that expires, and for its deletion. */
+  readonly timing?: LeaseTiming | undefined;
 }
 
 /** No new round starts after this time. It outlasts a paused writer's reservation. */
@@ -92,7 +100,7 @@ export class Proposer {
   propose(own: Proposal, options: ProposeOptions): Promise<readonly PeerId[] | undefined> {
     return this.#untilTaken(own.version, (claim, taken) => {
       const signal = options.signal ? AbortSignal.any([options.signal, taken]) : taken;
-      return this.#runRounds(own, claim, { ...options, signal });
+      return this.#runRounds(own, claim, { ...this.#withTiming(own.version, options), signal });
     });
   }
 
@@ -101,8 +109,13 @@ export class Proposer {
    * @returns the voters, even if they stored a conflicting version first and will not confirm.
    * @throws NO_QUORUM.
    */
-  async reserveStored(version: Claim, options: ProposeOptions): Promise<readonly PeerId[]> {
-    return (await this.#reserve(version, options))?.voters ?? this.#deps.voters();
+  async reserveStored(version: Version, options: ProposeOptions): Promise<readonly PeerId[]> {
+    const granted = await this.#reserve(version, this.#withTiming(version, options));
+    return granted?.voters ?? this.#deps.voters();
+  }
+
+  #withTiming(version: Version, options: ProposeOptions): VoteOptions {
+    return isLease(version) ? { ...options, timing: this.#deps.leaseTiming() } : options;
   }
 
   /**
@@ -141,7 +154,7 @@ export class Proposer {
   async #runRounds(
     own: Proposal,
     claim: Claim,
-    options: ProposeOptions,
+    options: VoteOptions,
   ): Promise<readonly PeerId[] | undefined> {
     const { client, clock, store } = this.#deps;
     const { version } = own;
@@ -163,7 +176,7 @@ export class Proposer {
       const required = proposalFor(own, granted.accepted);
       const isOwn = required.version.id === version.id;
       const proposal = isOwn ? own : required;
-      const outcome = await client.accept(proposal, granted);
+      const outcome = await client.accept(proposal, granted, options.timing?.contestedMs);
       if (outcome === 'chosen') {
         await this.#store(proposal);
         if (isOwn) return granted.voters;
@@ -180,20 +193,21 @@ export class Proposer {
   /** Waits for competing writers. @returns undefined if the address has changed. */
   async #reserve(
     version: Claim,
-    options: ProposeOptions & ReserveOptions,
+    { timing, ...options }: VoteOptions,
   ): Promise<Granted | undefined> {
     const { client, clock, speed } = this.#deps;
     while (options.signal?.aborted !== true) {
       const result = await client.reserve(version, {
         ...options,
         isLastTry: this.#isLate(options),
+        contestedMs: timing?.contestedMs,
       });
       if (result.state !== 'claimed') return result.state === 'granted' ? result : undefined;
       if (this.#isLate(options)) throw competitorError(version, result.by);
       // Asking sooner would take votes from the competitor. Its version ends the wait.
       for (let ms = 0; ms < RESERVATION_TTL_MS; ms += SLOW_RESERVATION_MS) {
-        await pause(clock, SLOW_RESERVATION_MS, options.signal);
-        if (result.by !== null && speed.isSlow(result.by)) break;
+        await pause(clock, timing?.retryMs ?? SLOW_RESERVATION_MS, options.signal);
+        if (timing !== undefined || (result.by !== null && speed.isSlow(result.by))) break;
       }
     }
     return undefined;

@@ -72,6 +72,8 @@ export interface ReserveOptions {
   readonly signal?: AbortSignal;
   /** Waits for slow and late voters, so that they can outvote one that lies about a competitor. */
   readonly isLastTry?: boolean;
+  /** Replaces `CONTESTED_WAIT_MS`. */
+  readonly contestedMs?: number | undefined;
 }
 
 /** A reservation that a majority of `voters` has granted. */
@@ -103,6 +105,8 @@ interface Poll {
   readonly votes: Votes;
   /** One entry for each voter that was asked, including the slow ones. */
   readonly responses: ReadonlyMap<PeerId, Promise<Vote | undefined>>;
+  /** Whether the wait ended while a request was pending. */
+  readonly isPartial: boolean;
 }
 
 /**
@@ -125,6 +129,8 @@ const MAX_ROUND_STEP = 1_048_576;
 /** Obtains reservations for this host's conditional writes. */
 export class ReservationClient {
   readonly #deps: ReservationClientDeps;
+  /** For each voter, when the first request since its last response or failure was sent. */
+  readonly #waitingSince = new Map<PeerId, number>();
 
   constructor(deps: ReservationClientDeps) {
     this.#deps = deps;
@@ -155,15 +161,16 @@ export class ReservationClient {
       ...(canWin && round !== undefined && { round }),
     };
     // Only the first attempt ends early for an outdated round. A faulty voter could always report one.
-    let { votes, responses } = await this.#askAll(roster, request, options, isReserved);
+    let { votes, responses, isPartial } = await this.#askAll(roster, request, options, isReserved);
     const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
-    for (let attempt = 0; clock.now() < deadline && shouldRetry(roster, votes); attempt++) {
+    for (let attempt = 0; clock.now() < deadline; attempt++) {
+      if (!shouldRetry(roster, votes, isPartial)) break;
       // A request without a round yields to writers, one of which may be completing a proposal.
       if (request.round === undefined) break;
       if (attempt > 0) await pause(clock, attempt * RETRY_STEP_MS, signal);
       if (signal?.aborted === true) break;
       request = { ...request, round: nextRound(request.round, votes) };
-      ({ votes, responses } = await this.#askAll(roster, request, options, isYes));
+      ({ votes, responses, isPartial } = await this.#askAll(roster, request, options, isYes));
     }
     if (isQuorum(roster, votes, isYes)) {
       const accepted = [...votes.values()].filter(isYes).flatMap((vote) => vote.accepted ?? []);
@@ -208,29 +215,41 @@ export class ReservationClient {
 
   /**
    * Asks the voters to accept a proposal in the granted round.
+   * @param contestedMs how long to wait for the remaining voters once a majority has responded, and
+   * one of them has refused. @default until their requests time out
    * @returns `lost` if too many voters have another version for any later round to succeed.
    */
   async accept(
     proposal: Proposal,
     { voters, round, responses }: Granted,
+    contestedMs?: number,
   ): Promise<'chosen' | 'lost' | 'unknown'> {
-    const { self, voter, direct, timeoutMs } = this.#deps;
+    const { self, voter, direct, timeoutMs, clock } = this.#deps;
     const hash = hashOfVoters(voters);
     const body = encodeAcceptRequest({ voters: hash, round, proposal: toWire(proposal) });
-    const ask = async (peer: PeerId): Promise<AcceptAnswer> => {
+    const ask = async (peer: PeerId): Promise<AcceptAnswer | undefined> => {
       const vote = await responses.get(peer);
-      // The voter did not respond, abstains, or has another voter set.
-      if (vote?.promised === undefined) return 'no';
+      if (vote?.answer === 'voters') return 'no';
+      // The voter did not respond, or abstains. Another round would not change that.
+      if (vote?.promised === undefined) return undefined;
       if (peer === self) return voter.accept(self, hash, { round, proposal });
       return decodeAcceptResponse(await direct.request(peer, TOPICS.accept, body, timeoutMs(peer)));
     };
     const askOrFail = (peer: PeerId): Promise<AcceptAnswer | undefined> =>
       ask(peer).catch((thrown: unknown) => this.#failed(peer, thrown));
     const asked = voters.filter((peer) => responses.has(peer));
+    const timer = new Timer(clock);
+    const { promise: interrupted, resolve } = Promise.withResolvers<void>();
     const answers = await awaitVotes(
       new Map(asked.map((peer) => [peer, askOrFail(peer)])),
-      (votes, pending) => acceptOutcome(voters, votes, pending) !== undefined,
+      (votes, pending) => {
+        if (contestedMs !== undefined && hasMajority(voters, votes) && !timer.isPending)
+          timer.set(contestedMs, () => resolve());
+        return acceptOutcome(voters, votes, pending) !== undefined;
+      },
+      interrupted,
     );
+    timer.clear();
     return acceptOutcome(voters, answers, new Set()) ?? 'unknown';
   }
 
@@ -268,14 +287,14 @@ export class ReservationClient {
   /**
    * Asks all reachable voters, and returns as soon as a quorum agrees. If a majority has become
    * impossible, it still waits for the first voter that has not failed, which breaks the tie.
-   * If the voters that have responded disagree because of another write, and are a quorum, slow
-   * voters count as failed, and so does any voter after `CONTESTED_WAIT_MS`. The others can settle
-   * the matter in another attempt. The last try does not skip slow or late voters.
+   * If the voters that have responded disagree because of another write or roster, and are a
+   * quorum, slow voters count as failed, and so does any voter after `contestedMs`, even if that time passed in
+   * an earlier attempt. The others can settle the matter in another attempt. The last try does not skip slow or late voters.
    */
   async #askAll(
     roster: Configurations,
     request: ReserveRequest,
-    { isReplicated, signal, isLastTry }: ReserveOptions,
+    { isReplicated, signal, isLastTry, contestedMs = CONTESTED_WAIT_MS }: ReserveOptions,
     agrees: (vote: Vote) => boolean,
   ): Promise<Poll> {
     const { speed, clock } = this.#deps;
@@ -284,11 +303,14 @@ export class ReservationClient {
     const timer = new Timer(clock);
     const { promise: interrupted, resolve } = Promise.withResolvers<void>();
     const interrupt = (): void => resolve();
+    const startMs = clock.now();
+    const isLate = (voter: PeerId): boolean =>
+      speed.isSlow(voter) || startMs - (this.#waitingSince.get(voter) ?? startMs) >= contestedMs;
     const isDecided = (votes: Votes, pending: ReadonlySet<PeerId>): boolean => {
       if (signal?.aborted === true || isQuorum(roster, votes, agrees)) return true;
-      const canRetry = !isLastTry && count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
-      if (canRetry && !timer.isPending) timer.set(CONTESTED_WAIT_MS, interrupt);
-      const awaited = [...pending].filter((voter) => !(canRetry && speed.isSlow(voter)));
+      const canRetry = !isLastTry && isContested(roster, votes);
+      if (canRetry && !timer.isPending) timer.set(contestedMs, interrupt);
+      const awaited = [...pending].filter((voter) => !(canRetry && isLate(voter)));
       const voteOf = (voter: PeerId): boolean | undefined => {
         const vote = votes.get(voter);
         return awaited.includes(voter) ? undefined : vote !== undefined && agrees(vote);
@@ -300,17 +322,23 @@ export class ReservationClient {
     };
     const responses = new Map(queried.map((voter) => [voter, this.#ask(voter, request)]));
     signal?.addEventListener('abort', interrupt);
+    let settled = 0;
+    for (const response of responses.values()) void response.then(() => settled++);
     const votes = await awaitVotes(responses, isDecided, interrupted);
     timer.clear();
     signal?.removeEventListener('abort', interrupt);
-    return { votes, responses };
+    return { votes, responses, isPartial: settled < responses.size };
   }
 
   /** Returns undefined if the voter does not respond, or returns an invalid proposal. */
   async #ask(peer: PeerId, request: ReserveRequest): Promise<Vote | undefined> {
-    const { self, voter, direct, open, timeoutMs } = this.#deps;
-    const send = (): Promise<Uint8Array> =>
-      direct.request(peer, TOPICS.reserve, encodeReserveRequest(request), timeoutMs(peer));
+    const { self, voter, direct, open, timeoutMs, clock } = this.#deps;
+    const send = (): Promise<Uint8Array> => {
+      this.#waitingSince.getOrInsert(peer, clock.now());
+      return direct
+        .request(peer, TOPICS.reserve, encodeReserveRequest(request), timeoutMs(peer))
+        .finally(() => this.#waitingSince.delete(peer));
+    };
     try {
       const { accepted, ...vote } =
         peer === self
@@ -376,14 +404,32 @@ function isQuorum(roster: Configurations, votes: Votes, agrees: (vote: Vote) => 
   );
 }
 
-/** Whether this host only needs a higher round, or has won the tie-break of a split vote. */
-function shouldRetry(roster: Configurations, votes: Votes): boolean {
+/** Whether the voters that have responded disagree, but could decide a later attempt. */
+function isContested(roster: Configurations, votes: Votes): boolean {
+  const hasOtherRoster = (vote: Vote): boolean =>
+    vote.answer === 'voters' || isAhead(roster, vote.status);
+  if (count(votes, hasOtherRoster) > 0) return hasMajority(currentOf(roster).voters, votes);
+  return count(votes, isRival) > 0 && isQuorum(roster, votes, isCast);
+}
+
+/** Whether the only objection is from voters that have not received this host's roster yet. */
+function awaitsRoster(roster: Configurations, votes: Votes): boolean {
+  const lagging = count(votes, (vote) => vote.answer === 'voters' && !isAhead(roster, vote.status));
+  return lagging > 0 && lagging + count(votes, isReserved) === votes.size;
+}
+
+/**
+ * Whether this host only needs a higher round, has won the tie-break of a split vote, or has not
+ * waited for the voters that could replace one with an older roster.
+ */
+function shouldRetry(roster: Configurations, votes: Votes, isPartial: boolean): boolean {
   const { voters } = currentOf(roster);
   if (isQuorum(roster, votes, isYes)) return false;
-  if (isQuorum(roster, votes, isReserved)) return true;
+  if (isQuorum(roster, votes, isReserved) || (isPartial && awaitsRoster(roster, votes)))
+    return true;
   const [first, ...rest] = voters.flatMap((voter) => votes.get(voter) ?? []);
-  const isContested = rest.some(({ answer }) => answer === 'claimed') && !rest.some(isOther);
-  return isContested && first !== undefined && isReserved(first);
+  const isSplit = rest.some(({ answer }) => answer === 'claimed') && !rest.some(isOther);
+  return isSplit && first !== undefined && isReserved(first);
 }
 
 function nextRound(round: number, votes: Votes): number {

@@ -36,6 +36,7 @@ import {
   type Proposal,
   promiseRound,
 } from './ballots.ts';
+import { isLease, type LeaseTiming } from './lease-timing.ts';
 import { toWire } from './proposals.ts';
 import {
   localStatusOf,
@@ -57,6 +58,7 @@ export interface ReservationVoterDeps extends Pick<Env, 'clock' | 'log'> {
   /** Whether a peer is connected. True for this host. */
   readonly isConnected: (peer: PeerId) => boolean;
   readonly speed: Pick<PeerSpeed, 'isSlow'>;
+  readonly leaseTiming: () => LeaseTiming;
   /** Fetches versions and their ancestors from a peer, with a short timeout. */
   readonly backfill: (peer: PeerId, ids: readonly VersionId[]) => Promise<void>;
   /** Whether this host has the versions that a majority of the voters has at an address. */
@@ -91,7 +93,13 @@ export const hashOfVoters = memoizeWeak((voters: readonly PeerId[]): string =>
 export class ReservationVoter {
   readonly #deps: ReservationVoterDeps;
   readonly #reservations = new BoundedMap<string, Reservation>(MAX_RESERVATIONS);
-  /** Serializes requests per key, so that a release cannot overtake its reservation. */
+  /** For the same keys, the number of stalled writers that have lost their reservation early. */
+  readonly #preempted = new BoundedMap<string, number>(MAX_RESERVATIONS);
+  readonly #acceptedAt = new BoundedMap<VersionId, number>(MAX_RESERVATIONS);
+  /**
+   * Serializes each writer's requests per key, so that a release cannot overtake its reservation. A
+   * backfill from a writer that has stalled does not delay the others.
+   */
   readonly #requests = new KeyQueue();
   /**
    * Serializes the work on one address. A ballot must not be deleted between a vote's check of the
@@ -125,7 +133,7 @@ export class ReservationVoter {
     const key = keyOf(request.voters, request.at, request.old);
     return {
       promised: 0,
-      ...(await this.#requests.run(key, () => this.#vote(key, by, request))),
+      ...(await this.#requests.run(`${by}/${key}`, () => this.#vote(key, by, request))),
     };
   }
 
@@ -159,9 +167,7 @@ export class ReservationVoter {
     if (round === undefined && status === 'old' && accepted !== undefined && accepted.id !== id)
       return { answer: 'claimed', by: accepted.author, versions: [] };
     const before = this.#reservations.get(key);
-    if (before !== undefined && this.#isAbandoned(before)) {
-      this.#step(key, { type: 'end', by: before.by });
-    }
+    if (before !== undefined && before.by !== by) this.#endIfAbandoned(key, before, heads[0]);
     const now = this.#deps.clock.now();
     const reply = this.#step(key, { type: 'claim', by, id, status, now });
     if (reply === 'claimed') return { answer: reply, by: before?.by ?? null, versions: [] };
@@ -178,10 +184,17 @@ export class ReservationVoter {
     return { answer: reply, by: null, versions: [], ...next };
   }
 
-  #isAbandoned({ by, expiresAt }: Reservation): boolean {
-    const { isConnected, speed, clock } = this.#deps;
+  #endIfAbandoned(key: string, { by, expiresAt }: Reservation, head: Version | undefined): void {
+    const { isConnected, speed, clock, leaseTiming } = this.#deps;
+    if (clock.now() >= expiresAt) return;
     const ageMs = clock.now() - (expiresAt - RESERVATION_TTL_MS);
-    return !isConnected(by) || (ageMs >= SLOW_RESERVATION_MS && speed.isSlow(by));
+    const preempted = this.#preempted.get(key) ?? 0;
+    // Exponential back-off, so that writers which are all slow do not preempt each other forever.
+    const hasStalled =
+      head !== undefined && isLease(head) && ageMs >= leaseTiming().reservationMs * 2 ** preempted;
+    if (hasStalled) this.#preempted.set(key, preempted + 1);
+    if (hasStalled || !isConnected(by) || (ageMs >= SLOW_RESERVATION_MS && speed.isSlow(by)))
+      this.#step(key, { type: 'end', by });
   }
 
   /**
@@ -196,7 +209,7 @@ export class ReservationVoter {
   ): Promise<AcceptAnswer> {
     const { store, ballots, clock, mustAbstain, onAccepted } = this.#deps;
     if (voters !== hashOfVoters(this.#deps.voters()) || mustAbstain()) return 'no';
-    const { at, seq, id, parents, author } = proposal.version;
+    const { at, seq, id, parents, author, ttlMs } = proposal.version;
     return this.#queue.run(at, async () => {
       if (await this.#isTaken(at, seq)) return (await store.has(id)) ? 'no' : 'other';
       const next = acceptProposal(await ballots.get(at, seq), {
@@ -206,11 +219,17 @@ export class ReservationVoter {
       // Check the voters again. Once they have changed, others may have copied the ballots.
       if (next === undefined || voters !== hashOfVoters(this.#deps.voters())) return 'no';
       const now = clock.now();
+      if (ttlMs !== undefined) this.#acceptedAt.set(id, this.acceptedAt(id) ?? now);
       // The writer gets the reservation even if it lost this vote, so that it can be confirmed.
       this.#step(keyOf(voters, at, parents[0]), { type: 'claim', by, id, status: 'new', now });
       await ballots.set({ at, seq, owner: author, sinceMs: now }, next).finally(onAccepted);
       return 'yes';
     });
+  }
+
+  /** When this voter first accepted a recent version that expires, on the monotonic clock. */
+  acceptedAt(id: VersionId): number | undefined {
+    return this.#acceptedAt.get(id);
   }
 
   /**

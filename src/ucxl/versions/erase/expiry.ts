@@ -1,7 +1,7 @@
 /**
  * Deletes values whose time to live has passed. Every host times a value on its own monotonic clock,
- * from when it stored that version or started, and then proposes a conditional deletion. A renewal
- * also goes through the voters, so either it or the deletion wins.
+ * from when it accepted or stored that version, or else started, and then proposes a conditional
+ * deletion. A renewal also goes through the voters, so either it or the deletion wins.
  *
  * A value therefore never expires early, and needs neither a leader nor the wall clock. Hosts take
  * turns, so that normally one proposes.
@@ -19,6 +19,11 @@ import { byRank, type Version } from '../store/version.ts';
 
 export interface ExpiryDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: VersionStore;
+  /**
+   * When this host voted for a version, if it did. If the writer then stalled, the version arrives
+   * seconds later, which must not extend its life.
+   */
+  readonly acceptedAt: (id: VersionId) => number | undefined;
   /** This host's position among the connected hosts that may write, or -1 if it may not. */
   readonly turn: () => number;
   /** Deletes the address, unless it has another latest version. @throws the errors of a write. */
@@ -30,7 +35,7 @@ export type Expiring = Pick<Version, 'at' | 'id' | 'seq' | 'pin'>;
 /** Allows for a clock that runs this much faster than the client's. */
 const DRIFT = 1.001;
 /** The time between the turns of two hosts. Hosts beyond `LAST_TURN` share that one. */
-const TURN_MS = 300;
+const TURN_MS = 200;
 const LAST_TURN = 5;
 const RETRY_MS = 250;
 /** A value with conflicting versions stays until a write merges them, or a floor covers the others. */
@@ -105,7 +110,9 @@ export class Expiry {
     // Only a faulty host writes a time to live where no other host could end it.
     if (ttlMs === undefined || !isShared(parseSeries(at))) return;
     this.#values.set(at, { at, id, seq, pin, cancel: () => {} });
-    this.#queueAfter(at, Math.ceil(ttlMs * DRIFT));
+    const now = this.#deps.clock.now();
+    const ageMs = now - (this.#deps.acceptedAt(id) ?? now);
+    this.#queueAfter(at, Math.ceil(ttlMs * DRIFT - ageMs));
   }
 
   #forget(at: string): void {
