@@ -14,8 +14,8 @@ export const FINISH_REPLACEMENT =
   'if the owners are replacing the list, have them run `bzzz access init --from FILE` with their file on every host, because the old list would restore any lost or stolen key';
 
 /**
- * A host checks the scope before it reads a request, so it suggests a permission with one of these
- * placeholders. The command line knows the key or path, and calls {@link fillPermission}.
+ * A host checks the scope before it reads a request's body, so it suggests a permission with one of
+ * these placeholders. The client knows the key or path, and calls {@link fillPermission}.
  */
 export const SOME_KEY = 'KEY';
 export const SOME_PATH = 'PATH';
@@ -23,7 +23,7 @@ export const SOME_PATH = 'PATH';
 /** Returns the texts of a refusal, with `target` as the key or path of the suggested permission. */
 export function fillPermission(
   { reason, hint }: BzzzError,
-  scope: 'sign' | 'decrypt' | 'unseal',
+  scope: 'sign' | 'decrypt' | 'unseal' | 'write',
   target: string,
 ): { readonly why: string; readonly hint: string } {
   const placeholder = new RegExp(`\\b${scope}:(?:${SOME_KEY}|${SOME_PATH})\\b`);

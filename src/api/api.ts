@@ -333,11 +333,11 @@ async function* abortable(
 }
 
 /** Checks the scope. A refusal names the route in its details, as it does in its message. */
-function admit(operation: Operation, { grant, name, label }: ApiRequest) {
+function admit(operation: Operation, { grant, name, label, query }: ApiRequest) {
   try {
     const why = operation.scope === 'owner' && grant !== 'anyone' ? ownerReason(name) : undefined;
     if (why !== undefined) checkOwner(grant, label, why);
-    return admitCaller(operation, grant, label);
+    return admitCaller(operation, grant, label, query?.address);
   } catch (thrown) {
     throw toBzzzError(thrown).withDetails({ route: label });
   }

@@ -29,6 +29,7 @@ import { SET_TOKEN } from '../base/hints.ts';
 import { memoizeWeak } from '../base/memoize.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { type Address, series } from '../ucxl/address.ts';
+import { globOfPattern } from '../ucxl/file-paths.ts';
 import { parse, parseSeries } from '../ucxl/parse.ts';
 import { matchesPattern } from '../ucxl/pattern.ts';
 import { scopeLabel } from './scope-label.ts';
@@ -137,9 +138,16 @@ export function allows(grant: TokenGrant, needed: Scope): boolean {
 /**
  * @param what names the request in the error, such as `POST /v1/leave`.
  * @param narrower the permission that would have admitted a user instead, for the hint.
+ * @param address the request's unchecked address or pattern, for the hint.
  * @throws UNAUTHORISED if the grant lacks the scope; NO_TOKEN for an unauthenticated client.
  */
-export function checkScope(needed: Scope, grant: Grant, what: string, narrower?: UserScope): void {
+export function checkScope(
+  needed: Scope,
+  grant: Grant,
+  what: string,
+  narrower?: UserScope,
+  address = '',
+): void {
   if (needed === 'open' || grant === 'owner') return;
   if (grant === 'anyone') throw noToken(what);
   const isFromGroup = actorOf(grant) === 'group';
@@ -160,7 +168,13 @@ export function checkScope(needed: Scope, grant: Grant, what: string, narrower?:
       details: { scope: needed },
     });
   }
-  throw userLacks(grant.login, what, SUGGESTIONS[narrower ?? needed] ?? needed);
+  const permission = SUGGESTIONS[narrower ?? needed] ?? needed;
+  const path = globOfPattern(address) === undefined ? SOME_PATH : address;
+  throw userLacks(
+    grant.login,
+    what,
+    permission.replace(SOME_PATH, () => path),
+  );
 }
 
 const SUGGESTIONS: Partial<Record<Scope | UserScope, string>> = {

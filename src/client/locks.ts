@@ -6,10 +6,12 @@
  * request and subtracts a margin, so it gives the lock up first, whatever happens to the responses.
  * @module
  */
+import { fillPermission } from '../access/advice.ts';
 import { backoff } from '../base/backoff.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
+import { pathOfAddress } from '../ucxl/file-paths.ts';
 import { isOutage } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 import type { Lock } from './types.ts';
@@ -95,10 +97,19 @@ export async function holdLock(options: HoldOptions, deps: LockDeps): Promise<Lo
       if (error.code === 'CONFLICT' && clock.now() < end) {
         respondedAt = clock.now();
         failures = 0;
-      } else if (!isOutage(error) || clock.now() - respondedAt >= patienceMs) throw error;
+      } else if (!isOutage(error) || clock.now() - respondedAt >= patienceMs)
+        throw withPermission(error, address);
     }
     await pause(clock, retryMs(failures), signal);
   }
+}
+
+/** A host refuses a user who may write nowhere before it reads the lock's address. */
+function withPermission(error: BzzzError, address: string): BzzzError {
+  if (error.code !== 'UNAUTHORISED') return error;
+  const { code, message, details } = error;
+  const texts = fillPermission(error, 'write', pathOfAddress(address) ?? address);
+  return new BzzzError(code, message, { ...texts, details });
 }
 
 /** @param since the earliest time at which the voters can have started to time the lease. */

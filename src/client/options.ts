@@ -6,6 +6,7 @@
  * @module
  */
 import { BACKENDS } from '../base/backend-names.ts';
+import { LIMITS } from '../base/limits.ts';
 import { badArgument } from './arguments.ts';
 import type { CallOptions, Connector, ConnectorOptions } from './types.ts';
 
@@ -76,8 +77,8 @@ const DURATION: Rule = [
   (value) => isText(value) || (Number.isFinite(value) && Number(value) >= 0),
 ];
 const keep: Rule = [
-  'an integer of at least 1, or "all"',
-  (value) => value === 'all' || integerFrom(1)[1](value),
+  `an integer from 1 to ${LIMITS.maxKeep}, or "all"`,
+  (value) => value === 'all' || (integerFrom(1)[1](value) && Number(value) <= LIMITS.maxKeep),
 ];
 const RETENTION = { keep, ttl: DURATION };
 const POSITION: Rule = [

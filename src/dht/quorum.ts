@@ -10,6 +10,7 @@
 import type { PeerId } from '../base/brands.ts';
 import type { ErrorDetails } from '../base/error-details.ts';
 import { BzzzError } from '../base/errors.ts';
+import { LOWER_ACK } from '../base/hints.ts';
 import { slowTransfer } from '../base/progress-deadline.ts';
 import type { Acknowledgement, PutOptions, PutOutcome } from './store.ts';
 
@@ -69,7 +70,7 @@ export function requireAck(
     `${subject} was stored, but only reached acknowledgment level ${ack} instead of ${required}`,
     {
       why,
-      hint: 'start more hosts, or specify a lower level with --ack',
+      hint: LOWER_ACK,
       ...(details.bytesPerSecond !== undefined && slowTransfer(details.bytesPerSecond)),
       details: { ack, holders, pending, required, ...details },
     },

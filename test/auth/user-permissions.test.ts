@@ -7,7 +7,8 @@ import { signStatement } from '../../src/access/statements.ts';
 import type { User } from '../../src/access/types.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
-import { bearerOf } from '../../src/base/token-text.ts';
+import { withFlags } from '../../src/base/hints.ts';
+import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { sshFingerprint, sshKeyBlob } from '../../src/formats/ssh-key.ts';
 import { DECISION_TYPE } from '../../src/ucxl/decisions/names.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
@@ -162,6 +163,25 @@ describe('on every route', () => {
   });
 });
 
+it("counts a host token's files and locks against that token", async () => {
+  const { call, node, peerId } = world.target;
+  const { token } = await call<{ token: string }>('POST', '/v1/tokens', {
+    name: 'ci',
+    may: ['write'],
+  });
+  const client = clientOf(host, bearerOf(parseToken(token)));
+  await client.call('POST /v1/records/put', file('ci/file'));
+  await client.call('POST /v1/locks/acquire', {
+    address: 'ci/lock',
+    owner: 'o'.repeat(16),
+    ttlMs: 600_000,
+  });
+  for (const path of ['ci/file', 'ci/lock'])
+    expect(await node.records.files.store.topHeads(at(path), 1)).toMatchObject([
+      { account: `token ci of ${peerId}` },
+    ]);
+});
+
 describe('a path permission', () => {
   it.each(['reader', 'writer'])('lets %s read only its files', async (name) => {
     const client = await as(name);
@@ -230,6 +250,33 @@ describe('a path permission', () => {
     await client.call('POST /v1/records/put?ttlMs=600000&keep=1', file('docs/brief'));
     expect(await read('resolve', 'docs/brief')).toMatchObject({ ttlMs: 600_000, keep: 1 });
     expect(await read('history', 'docs/brief')).toMatchObject([{ ttlMs: 600_000 }]);
+  });
+
+  it('is suggested for the path of a refused request', async () => {
+    const client = await as('nobody');
+    const hintOf = async (route: string) =>
+      /--add '?([^`']+)/.exec((await client.call(route)).text)?.[1];
+    expect(await hintOf(`POST /v1/records/put?address=${at('docs/a')}`)).toBe('write:docs/a');
+    for (const verb of ['discover', 'watch'])
+      expect(await hintOf(get(verb, at('docs/**')))).toBe('read:docs/**');
+    expect(await hintOf(get('watch', 'ucxl://invalid'))).toBe('read:PATH');
+  });
+
+  it("refuses a TTL or a cursor in the library's terms, which the command converts", async () => {
+    const client = await as('writer');
+    const lock = { address: 'docs/lock', owner: 'o'.repeat(16), ttlMs: 10 };
+    expect((await client.call('POST /v1/locks/acquire', lock)).text).toContain('a TTL of 10 ms');
+    const { text } = await client.call(`${get('watch', at('docs/**'))}&from=x`);
+    expect(text).toContain('the field `cursor`');
+    for (const [more, option, flag] of [
+      [{ ttlMs: 5_000 }, '`keep: 1`', 'add --keep 1'],
+      [{ ttlMs: 5_000, ack: 'local' }, "`ack: 'quorum'`", 'use --ack quorum'],
+      [{ keep: 2, ack: 'local' }, "`ack: 'quorum'`", 'use --ack quorum'],
+    ] as const) {
+      const { text } = await client.call('POST /v1/records/put', { ...file('docs/a'), ...more });
+      expect(text).toContain(option);
+      expect(withFlags(text)).toContain(flag);
+    }
   });
 
   it('filters a watch', async () => {

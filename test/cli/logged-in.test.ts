@@ -108,7 +108,7 @@ it('put of a directory names the permission that comparing needs', async () => {
   mkdirSync(directory);
   writeFileSync(join(directory, 'f'), 'x');
   expect((await bzzz(`put ${address} --file ${directory}`)).stderr).toContain(
-    'you lack the permission read:PATH',
+    'you lack the permission read:ucxl://a:b@c:d/docs/*/**',
   );
 });
 

@@ -56,6 +56,12 @@ it('renews a lock until it is released, and aborts its signal before the release
   expect(requests.map(({ action }) => action).join()).toBe(`acquire,${'renew,'.repeat(6)}release`);
 });
 
+it('names the lock in the permission that a host suggests', async () => {
+  const hint = 'run `bzzz user edit ada --add write:PATH`';
+  const { hold } = fixture(() => Promise.reject(new BzzzError('UNAUTHORISED', 'no', { hint })));
+  await expect(hold()).rejects.toMatchObject({ hint: 'run `bzzz user edit ada --add write:lock`' });
+});
+
 it('counts the lease from when the renewal was sent, and gives up while the next one hangs', async () => {
   const { hold, advance, clock } = fixture((_, n) =>
     n === 1 ? undefined : n === 2 ? pause(clock, 1_500).then(() => GRANT) : never(),

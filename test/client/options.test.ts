@@ -248,3 +248,8 @@ it('connect refuses to ignore an account that the environment names', async () =
   const settings = await fromSettings();
   await expectRefusal(() => connect(settings), '"tokens"');
 });
+
+it('refuses too high a `keep` by the name of the option', async () => {
+  const bzzz = open({ backend: 'mock' });
+  await expectRefusal(() => bzzz.put(FILE, '', { keep: 1_000_001 }), 'the option "keep"');
+});

@@ -15,9 +15,15 @@ import type { Operation } from './operation.ts';
 /**
  * Returns the scope that admits the caller, or `users` if only `operation.users` does.
  * @param label names the request in the error.
+ * @param address the query parameter, which only completes the error's hint.
  * @throws NO_TOKEN, UNAUTHORISED; BUSY on a forked host.
  */
-export function admitCaller(operation: Operation, grant: Grant, label: string): Scope | 'users' {
+export function admitCaller(
+  operation: Operation,
+  grant: Grant,
+  label: string,
+  address?: string,
+): Scope | 'users' {
   const { scope, keyScope, users, whileForked } = operation;
   const login = loginOf(grant);
   if (login?.forked !== undefined) {
@@ -28,6 +34,6 @@ export function admitCaller(operation: Operation, grant: Grant, label: string): 
     if (login && users && hasUserScope(login, users.with)) return 'users';
     if (keyScope && allows(grant, keyScope)) return keyScope;
   }
-  checkScope(scope, grant, label, users?.with);
+  checkScope(scope, grant, label, users?.with, address);
   return scope;
 }

@@ -58,7 +58,7 @@ const acquireLock = operation({
   isWaiting: true,
   audit: { action: 'lock.acquire', describe: (_call, result) => withToken(result) },
   body: named.extend({
-    ttlMs: z.int().min(LIMITS.minTtlMs).max(LIMITS.maxTtlMs),
+    ttlMs: z.int().meta({ description: `From ${LIMITS.minTtlMs} to ${LIMITS.maxTtlMs}` }),
     waitMs: z.int().min(0).max(MAX_WAIT_MS).default(0),
   }),
   response: lease,

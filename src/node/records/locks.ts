@@ -16,6 +16,7 @@ import { pause, Wakeup } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { AddressServices, WriteRequest } from '../../schemas/services.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
+import { requireTtl } from '../../ucxl/versions/history-limits.ts';
 import { rowKeys } from '../../ucxl/versions/store/rows.ts';
 import type { VersionStore } from '../../ucxl/versions/store/store.ts';
 import { competing, type Version } from '../../ucxl/versions/store/version.ts';
@@ -73,8 +74,8 @@ export class Locks {
   /**
    * Takes a lock, or renews it if this owner has it.
    * @param signal aborts if the caller has disconnected.
-   * @throws CONFLICT if it is still held after `waitMs`; BAD_REQUEST if the address holds a file;
-   * the errors of a conditional write.
+   * @throws CONFLICT if it is still held after `waitMs`; BAD_REQUEST if the address holds a file
+   * or the TTL is out of range; the errors of a conditional write.
    */
   async acquire(
     call: LockCall & { readonly ttlMs: number; readonly waitMs: number },
@@ -83,6 +84,7 @@ export class Locks {
     const { addresses, store, clock } = this.#deps;
     const at = addresses.seriesOf(call.address);
     const since = clock.now();
+    requireTtl(call.ttlMs);
     await this.#refuseDirectory(at);
     const take = (state: State): Promise<Lease> | undefined => {
       signal.throwIfAborted();
@@ -91,7 +93,7 @@ export class Locks {
       const token = own?.token ?? state.version + 1;
       // A repeat must not shorten the lease that an earlier response has promised.
       const ttlMs = Math.max(call.ttlMs, own?.ttlMs ?? 0);
-      return this.#hold(at, call, state, { token, ttlMs }, since).then(async (lease) => {
+      return this.#hold(at, call, state, { token, ttlMs }, since, signal).then(async (lease) => {
         // If the owner has repeated the call on another host, its newer version makes this fail.
         if (signal.aborted && own === undefined) await this.#free(at, call, token);
         signal.throwIfAborted();
@@ -144,7 +146,7 @@ export class Locks {
     const outcome = await this.#update(at, (state) => {
       signal.throwIfAborted();
       const own = heldBy(state, at, call.owner);
-      return own?.token === call.token ? this.#hold(at, call, state, own, since) : undefined;
+      return own?.token === call.token ? this.#hold(at, call, state, own, since, signal) : undefined;
     });
     if (!('kind' in outcome)) return outcome;
     throw new BzzzError('GONE', `the lock ${at} was lost`, {
@@ -239,11 +241,14 @@ export class Locks {
     { version }: State,
     { token, ttlMs }: Pick<Holder, 'token' | 'ttlMs'>,
     since: number,
+    signal: AbortSignal,
   ): Promise<Lease> {
     const { addresses, clock } = this.#deps;
     const waitedMs = Math.floor(clock.now() - since);
     const content = utf8Bytes(`${JSON.stringify({ ownerHash: hashOf(at, owner), token })}\n`);
-    const options = { ...conditionOf(version, by), type: LOCK_TYPE, ttlMs, isVisible };
+    // If this host has stalled and the owner has died meanwhile, a new lease would only delay its heir.
+    const beforeAccept = async (): Promise<void> => signal.throwIfAborted();
+    const options = { ...conditionOf(version, by), type: LOCK_TYPE, ttlMs, isVisible, beforeAccept };
     await addresses.put(at, content, options).catch((thrown: unknown) => {
       // The advice for a deleted file's history names an option that a lock does not have.
       throw version > 0 && toBzzzError(thrown).code === 'BAD_REQUEST' ? notALock(at) : thrown;

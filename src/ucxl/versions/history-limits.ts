@@ -5,6 +5,7 @@
  */
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { ACK_QUORUM_OPTION } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
@@ -32,6 +33,14 @@ export interface Compacted {
   readonly first: number;
 }
 
+/** @throws BAD_REQUEST if the time to live of a value or a lock is out of range. */
+export function requireTtl(ttlMs: number): void {
+  if (ttlMs >= LIMITS.minTtlMs && ttlMs <= LIMITS.maxTtlMs) return;
+  throw new BzzzError('BAD_REQUEST', `a TTL of ${ttlMs} ms is out of range`, {
+    hint: `specify from ${durationText(LIMITS.minTtlMs)} to ${durationText(LIMITS.maxTtlMs)}; a number is in milliseconds`,
+  });
+}
+
 export class HistoryLimits {
   readonly #deps: HistoryLimitsDeps;
 
@@ -47,11 +56,7 @@ export class HistoryLimits {
     address: Address,
     { keep, ttlMs, require: required }: WriteOptions,
   ): Promise<void> {
-    if (ttlMs !== undefined && !(ttlMs >= LIMITS.minTtlMs && ttlMs <= LIMITS.maxTtlMs)) {
-      throw new BzzzError('BAD_REQUEST', `a TTL of ${ttlMs} ms is out of range`, {
-        hint: `specify from ${durationText(LIMITS.minTtlMs)} to ${durationText(LIMITS.maxTtlMs)}; a number is in milliseconds`,
-      });
-    }
+    if (ttlMs !== undefined) requireTtl(ttlMs);
     if (ttlMs !== undefined && (keep ?? 1) !== 1) {
       throw new BzzzError('BAD_REQUEST', `a value with a TTL cannot keep ${keep} versions`, {
         why: 'a value that expires keeps no history',
@@ -67,7 +72,7 @@ export class HistoryLimits {
     if (ttlMs !== undefined && required !== 'quorum') {
       throw new BzzzError('BAD_REQUEST', 'a value that expires must be written with a quorum', {
         why: 'the voters decide between its renewal and its expiry',
-        hint: 'use --ack quorum',
+        hint: `use ${ACK_QUORUM_OPTION}`,
       });
     }
     if ((keep ?? ttlMs) !== undefined) await this.#deps.exchange.requireFloors();

@@ -21,7 +21,7 @@
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { LOWER_ACK, OR_WRITE_OFFLINE } from '../../base/hints.ts';
+import { LOWER_ACK, OR_WRITE_OFFLINE, REQUEST_OPTION } from '../../base/hints.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
@@ -441,7 +441,7 @@ export class VersionWriter {
     if (before?.at === at && purges !== undefined && (await purges.markerOf(before))) {
       throw new BzzzError('GONE', `this write to ${at} was already applied, and then purged`, {
         why: `the same idempotency key created version ${before.seq}`,
-        hint: 'to store the content again, use a new --request value or Idempotency-Key header',
+        hint: `to store the content again, use a new idempotency key, which ${REQUEST_OPTION} sets`,
         details: { version: before.seq, purged: true },
       });
     }
@@ -465,7 +465,7 @@ export class VersionWriter {
       'CONFLICT',
       `this idempotency key was already used for a different write to ${before.at}`,
       {
-        hint: 'use a new --request value or Idempotency-Key header for each write',
+        hint: `give each write a new idempotency key, which ${REQUEST_OPTION} sets`,
         details: { at: before.at, version: before.seq, pin: before.pin },
       },
     );

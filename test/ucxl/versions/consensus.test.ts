@@ -162,7 +162,7 @@ describe('A11: a conditional write', () => {
     await a.writer.write(parseSeries(PAGE), { pin: null, size: 0, type: '' });
     await expect(putText(a, 'x', { ifVersion: 0 })).rejects.toMatchObject({
       code: 'CONFLICT',
-      hint: expect.stringContaining('--if-version 1'),
+      hint: expect.stringContaining('`ifVersion: 1`'),
     });
   });
 

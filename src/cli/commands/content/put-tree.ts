@@ -7,6 +7,7 @@
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
+import { scopeLabel } from '../../../auth/scope-label.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
@@ -17,7 +18,7 @@ import type { PutResponse } from '../../../schemas/schemas.ts';
 import { checkDecision } from '../../../ucxl/decisions/decision.ts';
 import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
-import { addressBelow } from '../../../ucxl/file-paths.ts';
+import { addressBelow, patternBelow } from '../../../ucxl/file-paths.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
@@ -156,7 +157,8 @@ async function storedFiles(
     if (toBzzzError(thrown).code !== 'UNAUTHORISED') throw thrown;
   });
   if (listing === undefined) {
-    return { stored, warnings: new Set([cannotCompare(client, 'read', 'read:PATH')]) };
+    const permission = scopeLabel(`read:${patternBelow(directory)}`);
+    return { stored, warnings: new Set([cannotCompare(client, 'read', permission)]) };
   }
   for (const one of listing.files) {
     const path = pathBelow(directory, one.address);

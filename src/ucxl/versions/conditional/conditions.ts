@@ -3,6 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import { IF_VERSION_OPTION, ifVersionOption } from '../../../base/hints.ts';
 import { competing, type Version } from '../store/version.ts';
 
 export interface Conditions {
@@ -74,14 +75,14 @@ function requireVersion(at: string, heads: readonly Version[], wanted: number | 
     const what = now === wanted ? `version ${now} of ${at} has a conflict` : notLatest(at, wanted);
     throw new BzzzError('CONFLICT', what, {
       why: `the address has ${heads.length} conflicting versions, including the latest`,
-      hint: `merge them with \`bzzz edit ${at}\`, or replace them with a write without --if-version`,
+      hint: `merge them with \`bzzz edit ${at}\`, or replace them with a write without ${IF_VERSION_OPTION}`,
       details,
     });
   }
   if (wanted === 0 && latest?.pin === null) {
     throw new BzzzError('CONFLICT', `${at} was deleted in version ${now}`, {
       why: 'version 0 matches only an address that has never been written',
-      hint: `to create it again, use --if-version ${now}`,
+      hint: `to create it again, use ${ifVersionOption(now)}`,
       details,
     });
   }

@@ -3,6 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import { ACK_QUORUM_OPTION, KEEP_ONE_OPTION } from '../../../base/hints.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Acknowledgement } from '../../../dht/store.ts';
 import {
@@ -53,7 +54,7 @@ export function floorOfWrite(state: AddressState, options: Keeping): Floor | und
   if (options.ttlMs !== undefined && floor?.keep !== 1 && !followsExpiring && hasHistory(state)) {
     throw new BzzzError('BAD_REQUEST', `${at} has versions that do not expire`, {
       why: 'a value that expires keeps no history, so the write would drop them',
-      hint: 'use another path, or add --keep 1 to drop them',
+      hint: `use another path, or add ${KEEP_ONE_OPTION} to drop them`,
     });
   }
   const kept = options.ttlMs !== undefined || followsExpiring ? 1 : floor?.keep;
@@ -101,7 +102,7 @@ function withKeep(
       `cannot set the number of versions that ${at} keeps without a quorum`,
       {
         why: 'other hosts may have a history that this would drop, which needs the permission operate',
-        hint: 'use --ack quorum',
+        hint: `use ${ACK_QUORUM_OPTION}`,
       },
     );
   }

@@ -9,6 +9,7 @@
 
 import type { PeerId, VersionId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
+import { REQUEST_OPTION } from '../../../base/hints.ts';
 import { pause, unlessAborted } from '../../../base/pause.ts';
 import type { Env } from '../../../base/ports.ts';
 import type { PeerSpeed } from '../../../base/slow-peers.ts';
@@ -259,7 +260,7 @@ const diskNote = (cause: unknown): string =>
 const undecidedError = ({ at }: Claim, cause?: unknown): BzzzError =>
   new BzzzError('NO_QUORUM', `the outcome of the write to ${at} is unknown`, {
     why: `the vote was interrupted${diskNote(cause)}, and the voters may still complete the write`,
-    hint: 'to get the final result, repeat the write with the same --request value or Idempotency-Key header',
+    hint: `to get the final result, repeat the write with the same idempotency key, which ${REQUEST_OPTION} sets`,
   });
 
 const competitorError = ({ at, seq }: Claim, writer: PeerId | null): BzzzError =>

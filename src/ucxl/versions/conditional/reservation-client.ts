@@ -13,6 +13,7 @@
 
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
+import { IF_VERSION_OPTION } from '../../../base/hints.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Direct, Env } from '../../../base/ports.ts';
 import type { PeerSpeed } from '../../../base/slow-peers.ts';
@@ -195,7 +196,7 @@ export class ReservationClient {
     if (isReplicated) throw reservationError(version, roster, votes);
     throw new BzzzError('NO_QUORUM', `cannot write to ${version.at}`, {
       why: 'a conditional write requires the voters, but the sync backend is local (BZZZ_SYNC_BACKEND)',
-      hint: 'write without --if-version, or run `bzzz backend set sync hybrid`',
+      hint: `write without ${IF_VERSION_OPTION}, or run \`bzzz backend set sync hybrid\``,
     });
   }
 
@@ -466,7 +467,7 @@ function reservationError({ at }: Claim, roster: Configurations, all: Votes): Bz
   if (yes >= need) {
     return new BzzzError('NO_QUORUM', `cannot write to ${at}`, {
       why: 'the voters have promised the next version to another writer',
-      hint: 'try again in a moment, or write once without --if-version',
+      hint: `try again in a moment, or write once without ${IF_VERSION_OPTION}`,
       details,
     });
   }

@@ -59,6 +59,6 @@ export const parseCursor = (text: string): readonly Cursor[] =>
     const [, life, n] = POSITION.exec(position) ?? [];
     if (life !== undefined && i < MAX_POSITIONS) return { life, n: Number(n) };
     throw new BzzzError('BAD_REQUEST', `invalid cursor "${text}"`, {
-      hint: 'use a cursor printed by `bzzz watch --json`, or 0.0 to start with the latest versions',
+      hint: 'use the field `cursor` of a listing or an event, or 0.0 to start with the latest versions',
     });
   });
