@@ -4,7 +4,8 @@ import { connect, readTokens } from 'bzzz-client';
 
 const [worker] = process.argv.slice(2);
 const bzzz = connect({ tokens: await readTokens('fleet.login'), timeoutMs: 30_000 });
-let config = JSON.parse((await bzzz.get('fleet/config')).text());
+const parse = async (file) => JSON.parse(file.text());
+let config = (await parse(await bzzz.get('fleet/config')).catch(report)) ?? { workMs: 0 };
 
 const announce = () => bzzz.put(`fleet/workers/${worker}`, 'JavaScript', { ttl: '10s' });
 setInterval(() => announce().catch(console.error), 3_000);
@@ -12,7 +13,7 @@ await Promise.all([announce(), followConfig(), followJobs()]);
 
 async function followConfig() {
   for await (const { value } of bzzz.watch('fleet/config', { after: '0.0', values: true }))
-    if (value) config = JSON.parse(value.text());
+    if (value) config = (await parse(value).catch(report)) ?? config;
 }
 
 // A job is worth a try when it arrives, and when its claim is released or expires.

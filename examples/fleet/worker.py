@@ -32,7 +32,8 @@ def announce(address):
 
 def follow_config():
     for event in watch("fleet/config"):
-        config.update(json.loads(bytes.fromhex(event.get("bytes", "")) or "{}"))
+        with suppress(ValueError, TypeError):  # Keep the last valid configuration.
+            config.update(json.loads(bytes.fromhex(event.get("bytes", "")) or "{}"))
 
 
 def run(job):
