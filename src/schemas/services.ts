@@ -73,6 +73,8 @@ export interface WriteRequest extends Pick<SearchOptions, 'isVisible'> {
   readonly optimistic?: true;
   /** `some` means that the content is encrypted for selected members. */
   readonly readers?: 'some' | 'all';
+  /** Awaited before the voters are asked to accept a small content. If it throws, they are not. */
+  readonly beforeAccept?: () => Promise<void>;
 }
 
 /** Content with its media type, if known. It can be read once. */

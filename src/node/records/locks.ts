@@ -146,7 +146,9 @@ export class Locks {
     const outcome = await this.#update(at, (state) => {
       signal.throwIfAborted();
       const own = heldBy(state, at, call.owner);
-      return own?.token === call.token ? this.#hold(at, call, state, own, since, signal) : undefined;
+      return own?.token === call.token
+        ? this.#hold(at, call, state, own, since, signal)
+        : undefined;
     });
     if (!('kind' in outcome)) return outcome;
     throw new BzzzError('GONE', `the lock ${at} was lost`, {
@@ -248,7 +250,13 @@ export class Locks {
     const content = utf8Bytes(`${JSON.stringify({ ownerHash: hashOf(at, owner), token })}\n`);
     // If this host has stalled and the owner has died meanwhile, a new lease would only delay its heir.
     const beforeAccept = async (): Promise<void> => signal.throwIfAborted();
-    const options = { ...conditionOf(version, by), type: LOCK_TYPE, ttlMs, isVisible, beforeAccept };
+    const options = {
+      ...conditionOf(version, by),
+      type: LOCK_TYPE,
+      ttlMs,
+      isVisible,
+      beforeAccept,
+    };
     await addresses.put(at, content, options).catch((thrown: unknown) => {
       // The advice for a deleted file's history names an option that a lock does not have.
       throw version > 0 && toBzzzError(thrown).code === 'BAD_REQUEST' ? notALock(at) : thrown;

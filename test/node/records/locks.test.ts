@@ -1,58 +1,23 @@
 /** The daemon's side of a lock, on three hosts in memory. */
 import { beforeEach, expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { initialState, type SwitchState } from '../../../src/base/switch.ts';
-import { addressServices } from '../../../src/node/records/addresses.ts';
-import { Locks, type LocksDeps } from '../../../src/node/records/locks.ts';
-import type { Records } from '../../../src/node/records/records.ts';
-import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { quietLogger } from '../../support/world.ts';
-import { MemoryStore, rules } from '../../ucxl/support.ts';
-import { putText, type TestHost, TestLan, versionsOf } from '../../ucxl/versions/support.ts';
+import { putText, TestLan } from '../../ucxl/versions/support.ts';
+import { type LockHost, withLocks } from './lock-host.ts';
 
 const address = 'ucxl://shared:files@bzzz:root/locks/job';
 const { signal: connected } = new AbortController();
 const ANN = { address, owner: 'the secret of ann', ttlMs: 30_000, waitMs: 0 };
 const BEN = { ...ANN, owner: 'the secret of ben' };
 
-interface LockHost extends TestHost {
-  readonly locks: Locks;
-  /** A test can replace its methods. */
-  readonly addresses: LocksDeps['addresses'];
-  quorumReads: number;
-}
-
 let lan: TestLan;
 let a: LockHost;
 let b: LockHost;
 let c: LockHost;
 
-async function addHost(name: string): Promise<LockHost> {
-  const host = await lan.add(name);
-  const { clock } = lan;
-  const versions = versionsOf(lan, host);
-  const self = host.signer.peerId;
-  const deps = { store: new MemoryStore(), versions, rules, self, clock, log: quietLogger };
-  const resolver = new Resolver({}, deps);
-  const open = async (at: string) => {
-    result.quorumReads++;
-    await host.exchange.catchUp.forRead(at);
-    return resolver.open(at);
-  };
-  const serve = (_at: string, work: (backend: string) => unknown) => work('hybrid');
-  const selection = initialState({ backend: 'hybrid', percent: 100 });
-  const store = { request: (work: (state: SwitchState) => unknown) => work(selection) };
-  const sync = { serve, isOffline: () => false };
-  const records = { resolver, versions, reads: { open }, sync, backends: { store } };
-  const addresses = addressServices(records as unknown as Records, () => 'lab', {} as never);
-  const locks = new Locks({ addresses, store: host.store, versions, clock });
-  const result = { ...host, locks, addresses, quorumReads: 0 };
-  return result;
-}
-
 beforeEach(async () => {
   lan = new TestLan();
-  [a, b, c] = [await addHost('a'), await addHost('b'), await addHost('c')];
+  const add = async (name: string): Promise<LockHost> => withLocks(lan, await lan.add(name));
+  [a, b, c] = [await add('a'), await add('b'), await add('c')];
   await lan.syncAll();
 });
 
