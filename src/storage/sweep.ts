@@ -47,16 +47,17 @@ export interface Sweeper {
 /** Above this many rows, one sweep of their whole range replaces a sweep for each. */
 const MAX_SINGLE_ROWS = 8;
 
+/** The keys from one prefix to another, including all that start with either. */
+type Range = readonly [from: string, to: string];
+
 /**
- * Returns prefixes that cover the keys. None is a whole key, because a sweep deletes the row that
- * has its prefix as the key, and a row may have been written again.
+ * Returns ranges that cover the keys. None starts at a whole key, because a sweep deletes the row at
+ * the start of its range, and a row may have been written again.
  */
-function prefixesOf(keys: readonly string[]): readonly string[] {
-  const prefixes = keys.map((key) => key.slice(0, -1));
-  if (prefixes.length <= MAX_SINGLE_ROWS) return prefixes;
-  let common = prefixes[0] ?? '';
-  for (const prefix of prefixes) while (!prefix.startsWith(common)) common = common.slice(0, -1);
-  return [common];
+function rangesOf(keys: readonly string[]): readonly Range[] {
+  const prefixes = keys.map((key) => key.slice(0, -1)).sort();
+  if (prefixes.length <= MAX_SINGLE_ROWS) return prefixes.map((prefix) => [prefix, prefix]);
+  return [[prefixes[0] ?? '', prefixes.at(-1) ?? '']];
 }
 
 const compactionError = (): BzzzError =>
@@ -77,8 +78,8 @@ export function sweeper(
 ): Sweeper {
   const logs = async (): Promise<readonly string[]> =>
     (await readdir(path)).filter((name) => name.endsWith('.log'));
-  const sweep = async (prefix: string): Promise<void> => {
-    const [first, last] = [prefix, `${prefix}\uffff`] as const;
+  const sweep = async ([first, to]: Range): Promise<void> => {
+    const last = `${to}\uffff`;
     const compact = async (): Promise<void> => {
       const old = await logs();
       for (let i = 0; i < MAX_FLUSHES; i++) {
@@ -104,16 +105,16 @@ export function sweeper(
     if (failures() !== before) throw compactionError();
   };
   const queue = new SerialQueue();
-  const run: Sweeper['run'] = (prefix) =>
+  const run = (range: Range): Promise<void> =>
     queue
-      .run(() => sweep(prefix))
+      .run(() => sweep(range))
       .catch((thrown: unknown) => {
         throw toBzzzError(thrown, 'DISK_FAILED');
       });
   return {
-    run,
+    run: (prefix) => run([prefix, prefix]),
     async runFor(keys) {
-      for (const prefix of prefixesOf(keys)) await run(prefix);
+      for (const range of rangesOf(keys)) await run(range);
     },
     compact: (first, last) =>
       queue.run(() => (db as Database & Compactable).compactRange(first, last)),

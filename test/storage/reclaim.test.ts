@@ -46,3 +46,15 @@ it('does not compact for a small share of the rows', async () => {
   await store.sweep('other');
   expect(compactions.mock.calls.filter(([first]) => first.startsWith('versions'))).toEqual([]);
 });
+
+it('erases many rows from the files without rewriting those around them', async () => {
+  const { store, keys, remove, size } = await storeWithRows(16_000, 1_024);
+  const some = keys.toSorted().slice(7_500, 8_500);
+  const before = await size();
+  using compactions = vi.spyOn(store.db as unknown as Compactable, 'compactRange');
+  await remove(some);
+  await store.sweepRows(some.map((key) => `versions!${key}`));
+  expect(before - (await size())).toBeGreaterThan(1_000 * 1_024);
+  const ends = compactions.mock.calls.flat().map((key) => key.charAt('versions!'.length));
+  expect(ends.join('')).toMatch(/^[78]+$/);
+});
