@@ -12,6 +12,7 @@ import { backoff } from '../../../base/backoff.ts';
 import type { DiskReserve } from '../../../base/disk-reserve.ts';
 import { errorText } from '../../../base/errors.ts';
 import { CHECK_DISK } from '../../../base/hints.ts';
+import { unlessAborted } from '../../../base/pause.ts';
 import type { Cancel, Env } from '../../../base/ports.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
 import { Task } from '../../../base/task.ts';
@@ -66,6 +67,7 @@ export class Eraser {
           failures = 0;
           await wait(isDone ? undefined : RETRY_MS.first);
         } catch (thrown) {
+          if (signal.aborted) return;
           const fields = { error: errorText(thrown), hint: CHECK_DISK };
           deps.log.warn(fields, 'failed to erase purged content; retrying');
           // A purge or a recovered disk ends the second wait.
@@ -133,8 +135,7 @@ export class Eraser {
   async #round(signal: AbortSignal): Promise<boolean> {
     const { purges, copies, reserve, flush } = this.#deps;
     // A long history takes minutes, and must not delay a shutdown.
-    await unlessAborted(purges.settle(), signal);
-    if (signal.aborted) return true;
+    await unlessAborted(signal, purges.settle());
     for await (const page of purges.unerased()) {
       const deleted: Revoked[] = [];
       for (let at = 0; at < page.length && !signal.aborted; at += BATCH_SIZE) {
@@ -178,10 +179,4 @@ export class Eraser {
   #isDue(pin: string): boolean {
     return this.#deps.purges.mayErase(pin) && !this.#writes.has(pin) && !this.#replicas.has(pin);
   }
-}
-
-async function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<unknown>();
-  signal.addEventListener('abort', resolve);
-  await Promise.race([work, promise]).finally(() => signal.removeEventListener('abort', resolve));
 }
