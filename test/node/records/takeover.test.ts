@@ -4,11 +4,12 @@
  * paused or cut off.
  */
 import { expect, it } from 'vitest';
-import type { PeerId } from '../../../src/base/brands.ts';
+import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { holdLock, type LockRequest } from '../../../src/client/locks.ts';
 import { Expiry } from '../../../src/ucxl/versions/erase/expiry.ts';
+import type { Version } from '../../../src/ucxl/versions/store/version.ts';
 import { TOPICS } from '../../../src/ucxl/versions/sync/wire.ts';
 import { quietLogger as log } from '../../support/world.ts';
 import { ChangingLan, idOf } from '../../ucxl/versions/changing-lan.ts';
@@ -97,11 +98,11 @@ class Cluster extends ChangingLan {
     await pause(this.clock, this.hopMs);
   }
 
-  async changeRoster({ kind, host, late }: Change): Promise<void> {
+  async changeRoster({ kind, host, late }: Change, lagMs = LAG_MS): Promise<void> {
     this.lagging.set(idOf(this.all[late]!), this.log.length - 1);
     this.change(kind, this.all[host]!);
     for (const { exchange } of this.all) exchange.transfer.wake();
-    await pause(this.clock, LAG_MS);
+    await pause(this.clock, lagMs);
     this.lagging.clear();
     this.all[late]!.exchange.transfer.wake();
   }
@@ -214,10 +215,10 @@ it.each<[string, Scenario]>([
 );
 
 /** Three hosts, of which the first holds a lock. */
-async function locked(ttlMs = TTL_MS) {
+async function locked() {
   const lan = await Cluster.start(3, 3);
   const [a, b, c] = lan.all as [LockHost, LockHost, LockHost];
-  await lan.run(a.locks.acquire({ ...OWNER, ttlMs }, connected));
+  await lan.run(a.locks.acquire(OWNER, connected));
   const elapsedMs = async (work: Promise<unknown>): Promise<number> => {
     const since = lan.clock.now();
     await lan.run(work);
@@ -228,10 +229,36 @@ async function locked(ttlMs = TTL_MS) {
 
 const never = new Promise<never>(() => {});
 
-it('expires a value although every vote outlasts the first reservation', async () => {
-  const { lan, c, elapsedMs } = await locked();
+it('takes a lock over on a slow network, whose round-trip time is not known', async () => {
+  const { lan, c } = await locked();
   lan.hopMs = 450;
-  expect(await elapsedMs(lan.wait(c, 'the secret of the heir'))).toBeLessThan(TTL_MS + 12_000);
+  expect(await lan.run(lan.wait(c, 'the secret of the heir'))).toBe(3);
+});
+
+it('doubles the reservation after each writer that is preempted', async () => {
+  const { lan, a, b, c } = await locked();
+  const [{ id }] = (await a.store.topHeads(address, 1)) as [Version];
+  const reserveAfter = async (ms: number, { exchange }: LockHost): Promise<string> => {
+    await lan.run(pause(lan.clock, ms));
+    const claim = { at: address, seq: 2, id: 'f'.repeat(64) as VersionId, parents: [id] };
+    const options = { isReplicated: true, round: 1 };
+    return (await lan.run(exchange.reservations.reserve(claim, options))).state;
+  };
+  expect(await reserveAfter(0, a)).toBe('granted');
+  expect(await reserveAfter(300, b)).toBe('claimed');
+  expect(await reserveAfter(150, b)).toBe('granted');
+  expect(await reserveAfter(700, c)).toBe('claimed');
+  expect(await reserveAfter(150, c)).toBe('granted');
+});
+
+it('renews a value as soon as a voter has the new roster, if another is silent', async () => {
+  const lan = await Cluster.start(4, 3);
+  const [a, , c] = lan.all as [LockHost, LockHost, LockHost];
+  await lan.run(a.locks.acquire(OWNER, connected));
+  lan.onSend = (_from, to) => (to === idOf(c) ? never : undefined);
+  void lan.changeRoster({ kind: 'promote', host: 3, late: 1 }, 500);
+  const options = { at: address, ifVersion: 1, ttlMs: TTL_MS, require: 'quorum' } as const;
+  expect((await lan.run(putText(a, 'alive', options))).version.seq).toBe(2);
 });
 
 it('ends an expiry without waiting for a silent host, so that the next can start', async () => {
