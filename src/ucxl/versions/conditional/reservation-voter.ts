@@ -322,7 +322,8 @@ export class ReservationVoter {
     const key = keyOf(hashOfVoters(this.#deps.voters()), at, parents[0]);
     // Most versions have no reservation, and need no disk read.
     if (this.#reservations.get(key)?.id !== id) return false;
-    const isFirst = (await this.#firstArrived(at, seq, id)) === id;
+    // A successor may have dropped the version since it was stored here.
+    const isFirst = ((await this.#firstArrived(at, seq, id)) ?? id) === id;
     return this.#step(key, { type: 'arrived', id, isFirst }) === 'held';
   }
 
