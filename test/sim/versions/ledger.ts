@@ -92,17 +92,13 @@ export class Ledger {
     });
   }
 
-  /**
-   * Checks that no covered head of a host is an ancestor of another one. A host that got part of a
-   * branch from a third host can lack that branch's floor until it has synchronized.
-   */
+  /** Checks that no head of a host is an ancestor of another one. */
   async checkHeads({ service, host }: Process, at: string): Promise<void> {
     if (service === undefined) return;
     const { end } = service.store;
-    const floor = await service.store.floorOf(at);
     const heads = await service.store.topHeads(at, 64);
     if (service.store.end !== end || this.#world.checker.stats.disks > 0) return;
-    for (const head of heads.filter((one) => covers(floor, one))) {
+    for (const head of heads) {
       const later = heads.find(({ id }) => id !== head.id && this.#ancestorsOf(id).has(head.id));
       if (later)
         this.#fail(`${host.name} has ${label(head)} as a head next to its descendant ${later.seq}`);

@@ -35,7 +35,7 @@ import {
   saveLatest,
   type Totals,
 } from './address-index.ts';
-import { below, covers, type Floor, firstKept, mergeFloors } from './floor.ts';
+import { below, covers, type Floor, firstKept, includes, mergeFloors } from './floor.ts';
 import { mayLackParent, type ReportedFloor } from './gaps.ts';
 import type { HistoryChanges } from './histories.ts';
 import { indexRequest, loadCopies, saveCopies } from './request-index.ts';
@@ -137,8 +137,9 @@ export async function admit(
   if (followsGap) {
     history.forgotten = Math.max(history.forgotten, Math.min(version.seq, firstKept(reported)) - 1);
     history.missedUpTo = n + 1;
-    if (report !== undefined && firstKept(reported) > firstKept(stated))
-      batch.put(rowKeys.reported(seriesId(version.at)), encodeFeedRow(report.highest));
+    for (const [author, statement] of report?.statements ?? [])
+      if (statement.floor && !includes(stated, statement.floor))
+        batch.put(rowKeys.reported(seriesId(version.at), author), encodeFeedRow(statement));
   }
   const raised = followsGap ? reported : stated;
   if (raised !== undefined) {

@@ -5,10 +5,10 @@
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
-import type { ClusterId, VersionId } from '../../../base/brands.ts';
+import type { ClusterId, PeerId, VersionId } from '../../../base/brands.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import { seriesId } from '../../address.ts';
-import { type Floor, firstKept, mergeFloors } from './floor.ts';
+import { type Floor, firstKept, includes, mergeFloors } from './floor.ts';
 import type { History } from './histories.ts';
 import { decodeFeedRow, readIntact, rowKeys } from './rows.ts';
 import type { Rank, Version } from './version.ts';
@@ -21,14 +21,15 @@ export interface Gaps {
   readonly floors: readonly Version[];
 }
 
-/** The floors that peers have reported for an address, and the statement that covers the highest number. */
+/** The floors that peers have reported for an address. */
 export interface ReportedFloor {
   readonly floor: Floor;
-  readonly highest: Version;
+  /** Each author's last statement, which includes its earlier ones. */
+  readonly statements: ReadonlyMap<PeerId, Version>;
 }
 
 export interface GapReportsDeps {
-  readonly kv: Pick<KeyValue, 'get'>;
+  readonly kv: Pick<KeyValue, 'entries'>;
   readonly clusterId: ClusterId;
   /** The end of the feed when the store was opened. */
   readonly openedAt: number;
@@ -80,22 +81,27 @@ export class GapReports {
   /** A host can have a version after a gap, and never get the later one that states the floor. */
   async #justify(at: string): Promise<readonly Version[]> {
     const { kv, clusterId, store } = this.#deps;
-    const statements = await store.statementsOf(at);
-    const first = firstKept(await store.floorOf(at));
-    if (statements.some(({ floor }) => firstKept(floor) >= first)) return statements;
-    const row = await kv.get(rowKeys.reported(seriesId(at)));
-    const reported = row && readIntact(clusterId, decodeFeedRow(row));
-    return reported === undefined ? statements : [...statements, reported];
+    const statements = [...(await store.statementsOf(at))];
+    const stated = statements.map((one) => one.floor).reduce(mergeFloors, undefined);
+    const floor = await store.floorOf(at);
+    if (floor === undefined || includes(stated, floor)) return statements;
+    for await (const [, row] of kv.entries(rowKeys.reported(seriesId(at)))) {
+      const reported = readIntact(clusterId, decodeFeedRow(row));
+      if (reported?.floor && !includes(stated, reported.floor)) statements.push(reported);
+    }
+    return statements;
   }
 
   /** Remembers a report. The caller verifies the floors, and that their authors may write. */
   note({ parents, floors }: Gaps): void {
     for (const id of parents) this.#droppedParents.set(id, true);
     for (const version of floors) {
-      const known = this.#reportedFloors.get(version.at);
-      const floor = mergeFloors(known?.floor, version.floor);
-      const highest = known && firstKept(known.floor) >= firstKept(floor) ? known.highest : version;
-      if (floor !== undefined) this.#reportedFloors.set(version.at, { floor, highest });
+      const { at, author, floor: stated } = version;
+      const known = this.#reportedFloors.get(at);
+      if (stated === undefined || includes(known?.floor, stated)) continue;
+      const floor = mergeFloors(known?.floor, stated) ?? stated;
+      const statements = new Map(known?.statements).set(author, version);
+      this.#reportedFloors.set(at, { floor, statements });
     }
   }
 

@@ -16,7 +16,7 @@
  * | `a/<project>/<task>/<agent>:<role>/<path>` | the latest version and the number of heads |
  * | `A/<the same>` | the same if that version is a deletion; void while there is a row in `a/` |
  * | `m/<series id>` | the summary of the history (histories.ts) |
- * | `j/<series id>` | a peer's statement of a floor, on which a version after a gap was admitted |
+ * | `j/<series id>/<author>` | a statement of a floor, on which a version after a gap was admitted |
  * | `mu/<user>` | the bytes of the versions of a user or host token |
  * | `R/<pin>` | the versions that have this content (references.ts) |
  * | `e/<address>` | empty; the latest version has a time to live |
@@ -76,7 +76,7 @@ export const rowKeys = {
     `a/${project}/${task}/${agent}:${role}/${path}`,
   /** @param key from `address`, or a prefix of that. */
   deleted: (key: string) => `A${key.slice(1)}`,
-  reported: (sid: string) => `j/${sid}`,
+  reported: (sid: string, author: PeerId | '' = '') => `j/${sid}/${author}`,
   summary: (sid: string) => `m/${sid}`,
   user: (name: string) => `mu/${name}`,
   references: (pin: string) => `R/${pin}`,
