@@ -66,7 +66,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A12'],
-    seed: 482,
+    seed: 606,
   },
   {
     name: 'timestamps decide which version is the latest',
