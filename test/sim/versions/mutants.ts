@@ -203,6 +203,6 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
       },
     ],
     expects: ['A10'],
-    seed: 2_000_077,
+    seed: 2_000_001,
   },
 ];
