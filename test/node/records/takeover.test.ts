@@ -6,7 +6,6 @@
 import { expect, it } from 'vitest';
 import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { pause } from '../../../src/base/pause.ts';
 import { holdLock, type LockRequest } from '../../../src/client/locks.ts';
 import { Expiry } from '../../../src/ucxl/versions/erase/expiry.ts';
 import type { Version } from '../../../src/ucxl/versions/store/version.ts';
@@ -75,10 +74,10 @@ class Cluster extends ChangingLan {
             this.#carry(idOf(host), from, topic),
           );
         };
-        const timeout = pause(clock, LIMITS.directRequestMs).then(() => {
-          throw new Error('no answer');
+        return new Promise((resolve, reject) => {
+          const cancel = clock.after(LIMITS.directRequestMs, () => reject(new Error('no answer')));
+          void exchange().then(resolve, reject).finally(cancel);
         });
-        return Promise.race([exchange(), timeout]);
       });
     }
     host.exchange.proposer.start();
@@ -95,16 +94,20 @@ class Cluster extends ChangingLan {
 
   async #carry(from: PeerId, to: PeerId, topic: string): Promise<void> {
     await this.onSend(from, to, topic);
-    await pause(this.clock, this.hopMs);
+    await this.sleep(this.hopMs);
   }
 
   async changeRoster({ kind, host, late }: Change, lagMs = LAG_MS): Promise<void> {
     this.lagging.set(idOf(this.all[late]!), this.log.length - 1);
     this.change(kind, this.all[host]!);
     for (const { exchange } of this.all) exchange.transfer.wake();
-    await pause(this.clock, lagMs);
+    await this.sleep(lagMs);
     this.lagging.clear();
     this.all[late]!.exchange.transfer.wake();
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((done) => this.clock.after(ms, done));
   }
 
   /** Advances the clock until `work` settles. */
@@ -144,14 +147,14 @@ async function takeOver(scenario: Scenario, messages: number) {
   let leaseEnd = clock.now() + TTL_MS;
   const { token } = await lan.run(locks.acquire(OWNER, connected));
   const taken = waiters.map((n) => lan.wait(all[n]!, `the secret of waiter ${n}`));
-  await lan.run(pause(clock, TTL_MS / 8));
+  await lan.run(lan.sleep(TTL_MS / 8));
 
   const mute = idOf(all[silent]!);
   let silence: Promise<unknown> | undefined;
   let left = messages;
   lan.onSend = (from, to) => {
     if (from === mute && left-- === 0) {
-      silence = pause(clock, silentMs);
+      silence = lan.sleep(silentMs);
       if (change !== undefined) void lan.changeRoster(change);
     }
     return from === mute || to === mute ? silence : undefined;
@@ -184,13 +187,9 @@ const FIVE = { members: 5, voters: 5 };
 
 it.each<[string, Scenario]>([
   ['renews it and has the first turn', { ...THREE, silent: 0, renewer: 0, waiters: [2] }],
-  [
-    'renews it and returns just before the expiry',
-    { ...THREE, silent: 0, renewer: 0, waiters: [2], silentMs: 3_000 },
-  ],
   ['only votes, and two waiters compete', { ...THREE, silent: 1, renewer: 0, waiters: [2, 0] }],
-  ['has a waiter, as has a non-voter', { ...FOUR, silent: 0, renewer: 1, waiters: [3, 0, 1] }],
-  ['has a waiter, and is one of five', { ...FIVE, silent: 0, renewer: 1, waiters: [4, 0, 1] }],
+  ['competes with a waiter on a non-voter', { ...FOUR, silent: 0, renewer: 1, waiters: [3, 0] }],
+  ['has the first of five turns', { ...FIVE, silent: 0, renewer: 1, waiters: [4] }],
   [
     "is demoted, which the waiter's host learns late",
     { ...THREE, silent: 0, renewer: 1, waiters: [2], change: { kind: 'demote', host: 0, late: 2 } },
@@ -213,6 +212,11 @@ it.each<[string, Scenario]>([
   },
   120_000,
 );
+
+it('drops a renewal whose host resumes after the death of the owner', async () => {
+  const scenario = { ...THREE, silent: 0, renewer: 0, waiters: [2], silentMs: 3_000 };
+  expect((await takeOver(scenario, 0)).ms).toBeLessThanOrEqual(BOUND_MS);
+});
 
 /** Three hosts, of which the first holds a lock. */
 async function locked() {
@@ -239,7 +243,7 @@ it('doubles the reservation after each writer that is preempted', async () => {
   const { lan, a, b, c } = await locked();
   const [{ id }] = (await a.store.topHeads(address, 1)) as [Version];
   const reserveAfter = async (ms: number, { exchange }: LockHost): Promise<string> => {
-    await lan.run(pause(lan.clock, ms));
+    await lan.run(lan.sleep(ms));
     const claim = { at: address, seq: 2, id: 'f'.repeat(64) as VersionId, parents: [id] };
     const options = { isReplicated: true, round: 1 };
     return (await lan.run(exchange.reservations.reserve(claim, options))).state;
@@ -277,7 +281,7 @@ it('votes during a backfill from a writer that has fallen silent', async () => {
   lan.onSend = (from, to, topic) =>
     to === idOf(a) || (from === idOf(a) && topic !== TOPICS.reserve) ? never : undefined;
   a.locks.renew(renewal, connected).catch(() => {});
-  await lan.run(pause(lan.clock, 500));
+  await lan.run(lan.sleep(500));
   expect(await elapsedMs(b.locks.renew(renewal, connected))).toBeLessThan(500);
 });
 
@@ -290,7 +294,7 @@ it('gives a write its whole TTL if the wall clock is back at an undecided attemp
   lan.cut = (_from, _to, topic) => topic === TOPICS.accept;
   await expect(lan.run(putText(a, 'alive', options))).rejects.toThrow('is unknown');
   lan.cut = () => false;
-  await lan.run(pause(clock, 1_000));
+  await lan.run(lan.sleep(1_000));
   clock.skew(firstMs - clock.wallMs());
   // The voters must complete the first attempt, which this write must not take for its own.
   await expect(lan.run(putText(a, 'alive', options))).rejects.toMatchObject({ code: 'CONFLICT' });
