@@ -137,6 +137,22 @@ describe('keep', () => {
     }
   });
 
+  it('deletes a shared content with the last of its dropped versions', async () => {
+    const { lan, a, api } = await cluster();
+    const writeAndWait = async (texts: readonly string[]) => {
+      for (const text of texts) await api(a).put(text, { keep: 1, mayDrop: true });
+      await a.compactor.hurry();
+      lan.clock.advance(40_000);
+      await a.compactor.hurry();
+      return a.contents.has(pinOf('on'));
+    };
+    expect(await writeAndWait(['on', 'off'])).toBe(true);
+    // The first version is deleted, but a read of the third may still be running.
+    expect(await writeAndWait(['on', 'on', 'off'])).toBe(true);
+    expect(await writeAndWait([])).toBe(false);
+    expect(await Array.fromAsync(a.kv.entries(`R/${pinOf('on')}`))).toEqual([]);
+  });
+
   it('is lowered for an existing history only with permission', async () => {
     const { a, api } = await cluster();
     const offline = () => api(a).put('one', { keep: 5, require: 'local' });
@@ -173,6 +189,23 @@ describe('keep', () => {
       expect([await a.compactor.flush(), a.store.count]).toEqual([false, 2]);
     }
     expect([await a.compactor.flush(), a.store.count]).toEqual([true, 1]);
+  });
+
+  it('lets a voter confirm a version that it has already dropped for a successor', async () => {
+    const { lan, a, b, c, isolate } = await cluster();
+    isolate(c);
+    // The successor's own push stays in transit.
+    lan.override(a, TOPICS.push, () => () => new Promise(() => {}));
+    lan.override(b, TOPICS.push, (honest) => async (from, body) => {
+      const stored = Promise.withResolvers<void>();
+      b.store.onAdded(({ seq }) => seq === 2 && stored.resolve());
+      void putText(b, 'second', { ...QUORUM, ifVersion: 1 });
+      await stored.promise;
+      await b.compactor.flush();
+      return honest(from, body);
+    });
+    const first = putText(a, 'first', { ...QUORUM, ifVersion: 0, keep: 1 });
+    expect((await lan.runUntilSettled(first)).ack).toBe('quorum');
   });
 
   it('never answers a retry with CONFLICT if its version was dropped', async () => {
@@ -259,7 +292,8 @@ describe('compact', () => {
     await putText(a, 'a 1', { at: OTHER });
     for (const prefix of ['m/', 'R/', 'unindexed'])
       for (const [key] of await Array.fromAsync(a.kv.entries(prefix))) await a.kv.del(key);
-    for (const key of ['x', 'x/1/pin', 'n/pin/1', 'z/r/pin/1']) await a.kv.put(key, new Uint8Array());
+    for (const key of ['x', 'x/1/pin', 'n/pin/1', 'z/r/pin/1'])
+      await a.kv.put(key, new Uint8Array());
     a = await lan.restart(a);
     const compact = () => versionsOf(lan, a).compact(parseConcrete(PAGE), 1, { mayDrop: true });
     expect((await errorOf(compact)).code).toBe('BUSY');
@@ -342,6 +376,25 @@ describe('a host that returns', () => {
       to.store.noteGaps(await from.store.gapsOf(kept));
       expect(await to.store.add(kept)).toMatchObject([{ state: 'added' }]);
     }
+  });
+
+  it('passes on the floor of a branch, although its own branch has a higher one', async () => {
+    const { lan, a, b, c } = await cluster();
+    lan.cut = () => true;
+    for (const text of ['1', '2'])
+      await c.store.add([(await putText(a, text, { keep: 3 })).version]);
+    for (const text of ['3', '4', '5', '6']) await putText(a, text);
+    for (let n = 0; n < 9; n++) await putText(b, `other ${n}`, { keep: 1 });
+    await a.compactor.flush();
+    const kept = (await Array.fromAsync(a.store.feed(0))).slice(0, 1);
+    for (const [from, to] of [
+      [a, b],
+      [b, c],
+    ] as const) {
+      to.store.noteGaps(await from.store.gapsOf(kept));
+      await to.store.add(kept);
+    }
+    expect(await headsOn(c)).toEqual([4]);
   });
 
   it('gets a branch whose floor no head states, because it ends in a duplicate', async () => {

@@ -48,13 +48,17 @@ const BATCH_SIZE = 256;
 /** Bounds how long a write waits for room. */
 const HURRIED_BATCHES = 8;
 
+interface Progress {
+  readonly hasMore: boolean;
+  /** Whether a snapshot or an upload has held back some of the step's work. */
+  readonly isHeldBack: boolean;
+}
+
 /** Works in the background between `start` and `stop`. */
 export class Compactor {
   readonly #deps: CompactorDeps;
   readonly #task: Task;
   readonly #steps = new SerialQueue();
-  /** The number of steps that could not do all their work. */
-  #heldBack = 0;
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
@@ -63,7 +67,7 @@ export class Compactor {
       while (await sleep(DROP_DELAY_MS)) {
         try {
           await store.indexed(signal);
-          while (!signal.aborted && (await this.#step(this.#graceMs)));
+          while (!signal.aborted && (await this.#step(this.#graceMs)).hasMore);
           const { oldestMs = Infinity, isHeld } = store.drops;
           const dueInMs = Math.max(0, oldestMs + GRACE_MS - clock.now());
           await wait(isHeld ? undefined : dueInMs + DELETE_DELAY_MS);
@@ -93,9 +97,11 @@ export class Compactor {
    */
   async flush(): Promise<boolean> {
     await this.#deps.store.indexed();
-    const before = this.#heldBack;
-    while (await this.#step(0));
-    return this.#heldBack === before;
+    for (let isComplete = true; ;) {
+      const { hasMore, isHeldBack } = await this.#step(0);
+      isComplete &&= !isHeldBack;
+      if (!hasMore) return isComplete;
+    }
   }
 
   /**
@@ -103,7 +109,7 @@ export class Compactor {
    * @throws DISK_FAILED.
    */
   async hurry(): Promise<void> {
-    for (let n = 0; n < HURRIED_BATCHES && (await this.#step(this.#graceMs)); n++);
+    for (let n = 0; n < HURRIED_BATCHES && (await this.#step(this.#graceMs)).hasMore; n++);
   }
 
   /** Only contents wait for their deletion, so a lack of room for records does not shorten the wait. */
@@ -111,31 +117,26 @@ export class Compactor {
     return this.#deps.contents.usage.part >= NEARLY_FULL ? 0 : GRACE_MS;
   }
 
-  /** @returns whether there is more to do. */
-  #step(graceMs: number): Promise<boolean> {
+  #step(graceMs: number): Promise<Progress> {
     const { store, purges, clock, nextTurn } = this.#deps;
     const { drops } = store;
     return this.#steps.run(async () => {
-      const holds = drops.holdCount;
-      if (drops.isHeld) {
-        this.#heldBack++;
-        return false;
-      }
+      if (drops.isHeld) return { hasMore: false, isHeldBack: true };
       const batch = drops.hasDue ? await drops.nextBatch(BATCH_SIZE) : undefined;
       if (batch?.versions.length) await purges.beforeDrop(batch.versions);
-      await batch?.commit();
+      const isDropped = (await batch?.commit()) ?? true;
       const expired = await drops.expired(clock.now() - graceMs, MAX_WAITING, 2 * BATCH_SIZE);
       const deleted: Version[] = [];
       for (const version of expired)
         if (await this.#release(version)) deleted.push(version);
         else drops.postpone(version);
-      if (deleted.length > 0) {
-        await purges.beforeDelete(deleted);
-        await drops.delete(deleted);
-      }
-      if (deleted.length < expired.length || drops.holdCount !== holds) this.#heldBack++;
+      if (deleted.length > 0) await purges.beforeDelete(deleted);
+      const isDeleted = deleted.length === 0 || (await drops.delete(deleted));
       await nextTurn();
-      return batch?.isFull === true || deleted.length === 2 * BATCH_SIZE;
+      return {
+        hasMore: batch?.isFull === true || deleted.length === 2 * BATCH_SIZE,
+        isHeldBack: !isDropped || !isDeleted || deleted.length < expired.length,
+      };
     });
   }
 
@@ -143,8 +144,10 @@ export class Compactor {
    * Unpins the large content of a dropped version, if nothing else needs it.
    * @returns false if that must wait.
    */
-  async #release({ pin, size }: Version): Promise<boolean> {
+  async #release(version: Version): Promise<boolean> {
     const { store, contents, large } = this.#deps;
+    const { pin, size } = version;
+    if (!store.drops.isLastWithContent(version)) return true;
     // Small content that parses as a block list is stored as blocks too.
     if (pin === null || (size <= LIMITS.contentBytes && !large.isWanted(pin))) return true;
     if (large.isStoring()) return false;

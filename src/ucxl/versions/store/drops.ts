@@ -15,12 +15,13 @@ import type { KeyValue } from '../../../base/ports.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import { type LatestEntry, removeHead } from './address-index.ts';
-import { isDroppable } from './admission.ts';
+import { dropDuplicate, isDroppable } from './admission.ts';
 import type { ContentBatch } from './content-store.ts';
 import type { CounterChanges } from './counters.ts';
 import type { Duplicates } from './duplicates.ts';
 import { firstKept, includes } from './floor.ts';
 import { type HistoryChanges, loadHistory } from './histories.ts';
+import { forgetReferences } from './references.ts';
 import { unindexRequest } from './request-index.ts';
 import { encodeFeedRow, isCorruption, rankInKey, readNumber, rowKeys } from './rows.ts';
 import type { Version } from './version.ts';
@@ -40,7 +41,6 @@ export interface DropsDeps {
     version(id: VersionId): Promise<Version | undefined>;
     latest(address: Address): Promise<LatestEntry | undefined>;
     statementsOf(at: string): Promise<readonly Version[]>;
-    isReferenced(pin: string): Promise<boolean>;
     readonly duplicates: Pick<Duplicates, 'forget'>;
   };
   /** Commits `work`, and then calls the function that it returned, before any other commit. */
@@ -62,8 +62,11 @@ export interface DropBatch {
   readonly versions: readonly Version[];
   /** Whether more are waiting. */
   readonly isFull: boolean;
-  /** @throws DISK_FAILED. */
-  commit(): Promise<void>;
+  /**
+   * @returns false if the versions are held.
+   * @throws DISK_FAILED.
+   */
+  commit(): Promise<boolean>;
 }
 
 const newSweep = (): Sweep => ({ lowest: Number.POSITIVE_INFINITY, isOutdated: false });
@@ -77,9 +80,9 @@ export class Drops {
   readonly #due = new Map<string, Sweep>();
   /** When each dropped version was dropped or loaded, oldest first. */
   readonly #dropped = new Map<VersionId, number>();
+  /** Of the dropped versions that have a content, the one that was dropped last. */
+  readonly #lastWithContent = new Map<string, VersionId>();
   #holds = 0;
-  /** How often `hold` has been called. */
-  holdCount = 0;
 
   constructor(deps: DropsDeps) {
     this.#deps = deps;
@@ -112,7 +115,6 @@ export class Drops {
   /** Nothing is dropped or deleted until the result is disposed of. */
   hold(): Disposable {
     this.#holds++;
-    this.holdCount++;
     let isHeld = true;
     return {
       [Symbol.dispose]: () => {
@@ -146,18 +148,21 @@ export class Drops {
       if (versions.length >= limit || steps.length === limit) break;
     }
     const isFull = versions.length >= limit || steps.length < this.#due.size;
-    const commit = (): Promise<void> =>
-      this.#deps.edit(async (edit) => {
-        if (this.isHeld) return () => {};
+    const commit = (): Promise<boolean> =>
+      this.#editUnlessHeld(async (edit) => {
         const dropped: Version[] = [];
-        for (const version of versions) if (await drop(edit, version)) dropped.push(version);
+        for (const version of versions)
+          if (await drop(edit, version, this.#deps)) dropped.push(version);
         for (const { at, sweep, from, reached } of steps) {
           (await edit.histories.edit(at)).swept = Math.min(sweep.lowest, reached);
           if (from === undefined && !sweep.isOutdated) edit.batch.del(rowKeys.due(at));
         }
         return () => {
           this.#hasBacklog = isFull;
-          for (const { id } of dropped) this.#dropped.set(id, this.#deps.now());
+          for (const { id, pin } of dropped) {
+            this.#dropped.set(id, this.#deps.now());
+            if (pin !== null) this.#lastWithContent.set(pin, id);
+          }
           for (const { at, sweep, from } of steps) {
             this.#deps.store.duplicates.forget(at);
             // An unfinished address goes to the back, so that a long history delays no other.
@@ -168,6 +173,16 @@ export class Drops {
         };
       });
     return { versions, isFull, commit };
+  }
+
+  /** @returns false if the versions are held, in which case `work` does not run. */
+  async #editUnlessHeld(work: (edit: Edit) => Promise<() => void>): Promise<boolean> {
+    let isHeld = false;
+    await this.#deps.edit(async (edit) => {
+      isHeld = this.isHeld;
+      return isHeld ? () => {} : work(edit);
+    });
+    return !isHeld;
   }
 
   /** Appends to `found`. @returns where the pass continues, if it does, and the number it has reached. */
@@ -217,17 +232,23 @@ export class Drops {
     if (this.#dropped.delete(id)) this.#dropped.set(id, this.#deps.now());
   }
 
+  /** False while a version that was dropped later has the same content, and may still be read. */
+  isLastWithContent({ id, pin }: Version): boolean {
+    const last = pin === null ? undefined : this.#lastWithContent.get(pin);
+    return last === undefined || last === id || !this.#dropped.has(last);
+  }
+
   /**
-   * Deletes dropped versions, unless they are held.
+   * Deletes dropped versions.
+   * @returns false if they are held.
    * @throws DISK_FAILED.
    */
-  async delete(versions: readonly Version[]): Promise<void> {
-    const { store, edit } = this.#deps;
-    await edit(async ({ batch, histories }) => {
-      if (this.isHeld) return () => {};
-      const pins = [...new Set(versions.flatMap(({ pin }) => pin ?? []))];
-      const isShared = await Promise.all(pins.map((pin) => store.isReferenced(pin)));
-      for (const [i, pin] of pins.entries()) if (!isShared[i]) await batch.forgetContent(pin);
+  delete(versions: readonly Version[]): Promise<boolean> {
+    return this.#editUnlessHeld(async ({ batch, histories }) => {
+      const last = versions.filter((version) => this.isLastWithContent(version));
+      const pins = new Set(last.flatMap(({ pin }) => pin ?? []));
+      for (const pin of pins)
+        if (await forgetReferences(batch, pin)) await batch.forgetContent(pin);
       for (const version of versions) {
         batch.del(rowKeys.dropped(version.id));
         if (version.isCompaction) continue;
@@ -237,13 +258,18 @@ export class Drops {
       }
       return () => {
         for (const { id } of versions) this.#dropped.delete(id);
+        for (const pin of pins) this.#lastWithContent.delete(pin);
       };
     });
   }
 }
 
 /** @returns false if the version was already dropped. */
-async function drop({ batch, counters, histories }: Edit, version: Version): Promise<boolean> {
+async function drop(
+  { batch, counters, histories }: Edit,
+  version: Version,
+  { store }: DropsDeps,
+): Promise<boolean> {
   const row = await batch.get(rowKeys.id(version.id));
   if (row === undefined) return false;
   const n = readNumber(row);
@@ -258,6 +284,11 @@ async function drop({ batch, counters, histories }: Edit, version: Version): Pro
     await histories.remove(version, n);
     batch.del(rowKeys.ranked(seriesId(version.at), version));
     counters.addToTotals(await removeHead(batch, version));
+    await dropDuplicate(batch, version, {
+      histories,
+      version: (id) => unlessCorrupt(store.version(id)),
+      addToTotals: (change) => counters.addToTotals(change),
+    });
   }
   return true;
 }
