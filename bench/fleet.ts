@@ -7,7 +7,7 @@
  * Exits with 1 if a cost of bzzz is over 1.5 times as high at the last size as at the first.
  *
  *   --heartbeat-percent N  The heartbeats' share of the writes, which cost more (default: 10)
- *   --rest-seconds N       Wait before measuring, until dropped versions are deleted (default: 70)
+ *   --rest-seconds N       Wait before measuring, until dropped versions are deleted (default: 80)
  */
 import { randomUUID } from 'node:crypto';
 import { globSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -31,7 +31,7 @@ const { values } = parseArgs({
     writes: { type: 'string', default: '20000,200000' },
     only: { type: 'string' },
     'heartbeat-percent': { type: 'string', default: '10' },
-    'rest-seconds': { type: 'string', default: '70' },
+    'rest-seconds': { type: 'string', default: '80' },
   },
 });
 const whole = wholeNumberReader(values);

@@ -49,6 +49,11 @@ export interface Reopening {
   failures(): number;
   /** Lets the next write attempt to reopen, however recent the last attempt was. */
   retryNow(): void;
+  /**
+   * Reopens the database although nothing has failed. Reads and writes wait meanwhile.
+   * @throws DISK_FAILED or a system error. If the disk lacks the room, the database stays open.
+   */
+  reopen(): Promise<void>;
   /** Ends all attempts to reopen. Call it before closing the database. */
   stop(): Promise<void>;
   /** Calls `listener` at the first successful write after a failed write or read. */
@@ -86,6 +91,7 @@ export function reopenAfterFailure(
   let reopening: Promise<void> | undefined;
   let isStopped = false;
   let isRecoveryDue = false;
+  let isReopeningDue = false;
   const recovered = new Listeners();
   const undoLog = new UndoLog((key) => db.getSync(key));
   const undo = async (): Promise<void> => {
@@ -126,6 +132,11 @@ export function reopenAfterFailure(
   };
   const write = async (work: () => Promise<void>, keys: () => readonly string[]): Promise<void> => {
     if (failure !== undefined) await reopen();
+    else if (isReopeningDue && !isStopped) {
+      isReopeningDue = false;
+      attempt = tryReopening();
+      await attempt;
+    }
     const before = failures;
     try {
       await work();
@@ -181,6 +192,13 @@ export function reopenAfterFailure(
     failures: () => failures,
     retryNow() {
       triedAt = Number.NEGATIVE_INFINITY;
+    },
+    async reopen() {
+      if (failure !== undefined) return;
+      await requireWritable(db, path, undefined);
+      // A write does it, because group commit lets no other write run at the same time.
+      isReopeningDue = true;
+      await db.del('!');
     },
     onRecovered: (listener) => recovered.add(listener),
     readFailed() {

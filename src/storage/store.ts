@@ -183,7 +183,7 @@ export async function openStore(
   const filter = new KeyFilter(db);
   const sweeps = sweeper(db, path, reopening);
   // Only the stored files shrink. The other namespaces are small, or stay at their limits.
-  const reclaimer = new Reclaimer(db, prefixOf('versions'), sweeps);
+  const reclaimer = new Reclaimer(db, prefixOf('versions'), { path, sweeps, reopening });
   const written = commitInGroups(db, writes);
   iterateInPages(db, settled);
   return {

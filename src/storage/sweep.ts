@@ -40,6 +40,8 @@ export interface Sweeper {
   runFor(keys: readonly string[]): Promise<void>;
   /** A plain compaction. During a sweep, it could move a row to a level that the sweep skips. */
   compact(first: string, last: string): Promise<void>;
+  /** Runs `work` while no sweep or compaction does. */
+  exclusively(work: () => Promise<void>): Promise<void>;
   /** Resolves when no sweep is running, whether or not the last one failed. */
   idle(): Promise<void>;
 }
@@ -118,6 +120,7 @@ export function sweeper(
     },
     compact: (first, last) =>
       queue.run(() => (db as Database & Compactable).compactRange(first, last)),
+    exclusively: (work) => queue.run(work),
     idle: () => queue.idle(),
   };
 }

@@ -1,6 +1,6 @@
 /** Deleted rows of stored files give their disk space back. */
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -20,6 +20,7 @@ async function storeWithRows(count: number, bytes: number) {
   return {
     store,
     keys,
+    path,
     remove: (some: readonly string[]) => kv.batch(some.map((key) => ({ type: 'del', key }))),
     left: () => Array.fromAsync(kv.entries(''), ([key]) => key),
     size: () => sizeOfFiles(path, (name) => /\.(?:ldb|log)$/.test(name)),
@@ -57,4 +58,48 @@ it('erases many rows from the files without rewriting those around them', async 
   expect(before - (await size())).toBeGreaterThan(1_000 * 1_024);
   const ends = compactions.mock.calls.flat().map((key) => key.charAt('versions!'.length));
   expect(ends.join('')).toMatch(/^[78]+$/);
+});
+
+it('frees a few deleted rows once the deletions pause', async () => {
+  const { keys, remove, size } = await storeWithRows(1_000, 256);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  await remove(keys);
+  await new Promise(setImmediate);
+  expect(await size()).toBeGreaterThan(256_000);
+  vi.runOnlyPendingTimers();
+  vi.useRealTimers();
+  await expect.poll(size, { timeout: 60_000 }).toBeLessThan(10_000);
+});
+
+it("keeps LevelDB's own files from growing, while reads and writes continue", async () => {
+  const { store, path } = await storeWithRows(1, 1);
+  const kv = store.root.sub('versions');
+  const counter = store.root.sub('counter');
+  const manifests = new Set<string>();
+  let [count, isRunning] = [0, true];
+  const counting = (async () => {
+    while (isRunning) {
+      await counter.put('n', Buffer.from(`${++count}`));
+      const rows = await Array.fromAsync(counter.entries(), ([, value]) => Buffer.from(value));
+      expect([`${rows}`, `${Buffer.from((await counter.get('n'))!)}`]).toEqual([
+        `${count}`,
+        `${count}`,
+      ]);
+    }
+  })();
+  const keys = Array.from({ length: 610 }, (_, i) => `${i}`);
+  const value = new Uint8Array(4_096);
+  for (let round = 0; round < 40; round++) {
+    await kv.batch(keys.map((key) => ({ type: 'put', key, value })));
+    await kv.batch(keys.map((key) => ({ type: 'del', key })));
+    // This waits for the compaction, and adds lines to LOG too.
+    await store.sweep('other');
+    for (const name of readdirSync(path)) if (name.startsWith('MANIFEST')) manifests.add(name);
+  }
+  isRunning = false;
+  await counting;
+  expect(manifests.size).toBeGreaterThan(2);
+  expect(await sizeOfFiles(path, (name) => /^(?:LOG|MANIFEST)/.test(name))).toBeLessThan(65_536);
+  expect(store.writeError()).toBeUndefined();
 });
