@@ -4,7 +4,7 @@
  * a background scrub, so that its startup time does not grow with them.
  * @module
  */
-import { truncate } from 'node:fs/promises';
+import { readFile, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
@@ -20,7 +20,7 @@ import {
 } from './leveldb/verify.ts';
 import { WatermarkWriter } from './leveldb/watermark.ts';
 import { isOpenWithoutLock } from './removed-lock.ts';
-import { type Database, requireDescriptors } from './reopen-after-failure.ts';
+import { type Database, type OpenOptions, requireDescriptors } from './reopen-after-failure.ts';
 
 /**
  * The key ranges of the record store, signing results, the audit log and files. No vote or
@@ -89,7 +89,10 @@ export async function verifyBeforeOpening(path: string, choose?: TableChoice): P
 }
 
 export interface Integrity {
-  /** Resolves if damage is found while the store is open. The next opening fails with it too. */
+  /**
+   * Resolves if damage is found while the store is open. The next opening fails with it too. It also
+   * resolves if another process has used the database during a reopening, which releases the lock.
+   */
   readonly damage: Promise<BzzzError>;
   /** Verifies all tables. It throws only if it cannot read them. */
   scrub(signal?: AbortSignal): Promise<void>;
@@ -105,6 +108,11 @@ export async function guardIntegrity(db: Database, path: string): Promise<Integr
   const damage = Promise.withResolvers<BzzzError>();
   const mark = new WatermarkWriter(path);
   await mark.start();
+  // A missing file is reported by the verification.
+  const readCurrent = (): Promise<string | undefined> =>
+    readFile(join(path, 'CURRENT'), 'utf8').catch(() => undefined);
+  /** The manifest's name while the database is closed. Every opening changes it. */
+  let closedWith: string | undefined;
 
   db.batch = (async (ops: unknown[], options?: WriteOptions) => {
     try {
@@ -116,18 +124,30 @@ export async function guardIntegrity(db: Database, path: string): Promise<Integr
     if (ops.length > 0) await mark.wrote(options?.sync === true);
   }) as Database['batch'];
   db.close = async () => {
+    if (db.status === 'open') closedWith = await readCurrent();
     await close();
     await mark.stop();
   };
-  db.open = async (options: Parameters<typeof open>[0] = {}) => {
+  db.open = async ({ isRoutine, ...options }: OpenOptions = {}) => {
     if (db.status !== 'closed' || options.passive) return open(options);
-    await verifyBeforeOpening(path, startupTables).catch((thrown: unknown) => {
-      if (isDamage(thrown)) damage.resolve(thrown);
-      throw thrown;
-    });
+    await verifyBeforeOpening(path, isRoutine ? () => [] : startupTables).catch(
+      (thrown: unknown) => {
+        if (isDamage(thrown)) damage.resolve(thrown);
+        throw thrown;
+      },
+    );
     // New connections may have taken the descriptors during the verification.
     await requireDescriptors(path);
-    await open(options);
+    if (closedWith !== undefined && ((await readCurrent()) ?? closedWith) !== closedWith) {
+      // This process's counters and votes may be outdated, so it must never write again.
+      damage.resolve(lockedError(path));
+      throw lockedError(path);
+    }
+    await open(options).catch((thrown: Error) => {
+      // An opening can fail after it has replaced the manifest.
+      if (systemCode(thrown.cause) !== 'LEVEL_LOCKED') closedWith = undefined;
+      throw thrown;
+    });
     await mark.start();
   };
   return {

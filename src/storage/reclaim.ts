@@ -10,12 +10,13 @@
  * starts new ones. The database is therefore reopened once they are a fixed share of it.
  * @module
  */
-import { rm, stat } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { compareText } from '../base/bytes.ts';
 import type { KeyValueOp } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
 import { systemClock } from '../system/system.ts';
+import { sizeOfFiles } from './disk-space.ts';
 import type { Database, Reopening } from './reopen-after-failure.ts';
 import type { Sweeper } from './sweep.ts';
 
@@ -26,8 +27,8 @@ const GARBAGE_SHARE = 1 / 4;
 const MIN_GARBAGE_BYTES = { deleting: 2 * 2 ** 20, quiet: 65_536 } as const;
 /** Longer than the pauses in a steady deletion of old versions. */
 const QUIET_MS = 7_000;
-/** The bounds on the size of LOG at which the database is reopened. The manifest grows less. */
-const LOG_BYTES = { min: 16_384, max: 16 * 2 ** 20 } as const;
+/** The growth of the manifest at which the database is reopened. LOG grows about twice as fast. */
+const MANIFEST_GROWTH = { share: 1 / 8, min: 8_192, max: 8 * 2 ** 20 } as const;
 /** The rows that may be written between two checks of that size. */
 const CHECK_EVERY = 65_536;
 /** Every compaction also rewrites LevelDB's top levels, which hold about this much of any namespace. */
@@ -53,7 +54,7 @@ export class Reclaimer {
   /** Pending while rows are being deleted. */
   readonly #quiet = new Timer(systemClock);
   #deletions = 0;
-  /** The rows that were written or deleted since the size of LOG was checked. */
+  /** The rows that were written or deleted since the manifest's size was checked. */
   #unchecked = 0;
   /** The estimated bytes of the rows that were deleted since the last compaction began. */
   #garbage = 0;
@@ -61,6 +62,8 @@ export class Reclaimer {
   readonly #splits: string[] = [];
   /** The garbage that is worth a compaction at the database's last known size. */
   #share = 0;
+  /** The manifest's size after the last reopening. */
+  #manifestBytes = 0;
   #running: Promise<void> | undefined;
   #isClosed = false;
 
@@ -110,8 +113,7 @@ export class Reclaimer {
 
   #start(): void {
     if (this.#isClosed || !(this.#isCompactionDue || this.#unchecked >= CHECK_EVERY)) return;
-    this.#running ??= this.#compact()
-      .then(() => this.#trimLog())
+    this.#running ??= this.#run()
       // The disk is full or a write has failed, which others report. A later run tries again.
       .catch(() => {})
       .finally(() => {
@@ -123,9 +125,11 @@ export class Reclaimer {
     return this.#db.approximateSize(prefix || '!', `${prefix}\uffff`);
   }
 
-  async #compact(): Promise<void> {
+  async #run(): Promise<void> {
     const [first, last] = [this.#prefix, `${this.#prefix}\uffff`];
     while (!this.#isClosed) {
+      // The disk may be too full for a reopening, and the compaction then matters all the more.
+      await this.#trimManifest().catch(() => {});
       const shared = Math.min(await this.#size(), TOP_LEVELS_BYTES);
       this.#share = GARBAGE_SHARE * Math.max(await this.#size(first), shared);
       if (!this.#isCompactionDue) return;
@@ -137,13 +141,17 @@ export class Reclaimer {
     }
   }
 
-  async #trimLog(): Promise<void> {
+  async #trimManifest(): Promise<void> {
     const { path, sweeps, reopening } = this.#deps;
     this.#unchecked = 0;
-    const limit = Math.max(LOG_BYTES.min, GARBAGE_SHARE * (await this.#size()));
-    const { size } = await stat(join(path, 'LOG'));
-    if (this.#isClosed || size < Math.min(limit, LOG_BYTES.max)) return;
+    const { share, min, max } = MANIFEST_GROWTH;
+    const limit = Math.min(max, Math.max(min, share * (await this.#size())));
+    const measure = (): Promise<number> => sizeOfFiles(path, (name) => name.startsWith('MANIFEST'));
+    if (this.#isClosed || (await measure()) - this.#manifestBytes < limit) return;
+    // Any compaction empties the write-ahead log, which the opening would have to replay.
+    await sweeps.compact('!', '!');
     await sweeps.exclusively(() => reopening.reopen());
+    this.#manifestBytes = await measure();
     await rm(join(path, 'LOG.old'), { force: true });
   }
 }

@@ -40,6 +40,9 @@ const HARMLESS = /^LEVEL_(?:INVALID|ENCODING|DECODING|DATABASE_NOT_OPEN|ITERATOR
 /** A Level database with `utf8` keys and `view` values. */
 export type Database = LevelDatastore['db'];
 
+/** `isRoutine` means that nothing has failed, so that integrity.ts need not verify the tables. */
+export type OpenOptions = Parameters<Database['open']>[0] & { readonly isRoutine?: boolean };
+
 export interface Reopening {
   /** Resolves when the database is not being reopened. */
   settled(): Promise<void>;
@@ -109,9 +112,10 @@ export function reopenAfterFailure(
     await reopening?.catch(() => {});
   };
   const tryReopening = async (): Promise<void> => {
+    const isRoutine = failure === undefined;
     try {
-      await requireWritable(db, path, failure);
-      reopening = reopenNow(db).then(undo);
+      if (!isRoutine) await requireWritable(db, path, failure);
+      reopening = reopenNow(db, isRoutine).then(undo);
       await reopening;
       failure = undefined;
     } catch (thrown) {
@@ -211,10 +215,11 @@ export function reopenAfterFailure(
   };
 }
 
-async function reopenNow(db: Database): Promise<void> {
+async function reopenNow(db: Database, isRoutine: boolean): Promise<void> {
   await db.close();
   // If the directory has disappeared, do not replace it with an empty database.
-  await db.open({ createIfMissing: false });
+  const options: OpenOptions = { createIfMissing: false, isRoutine };
+  await db.open(options);
 }
 
 /** Checks the free space and the file descriptors, and fsyncs a file to detect a failing disk. */

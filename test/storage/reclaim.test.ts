@@ -90,7 +90,7 @@ it("keeps LevelDB's own files from growing, while reads and writes continue", as
   })();
   const keys = Array.from({ length: 610 }, (_, i) => `${i}`);
   const value = new Uint8Array(4_096);
-  for (let round = 0; round < 40; round++) {
+  for (let round = 0; round < 400 && manifests.size < 3; round++) {
     await kv.batch(keys.map((key) => ({ type: 'put', key, value })));
     await kv.batch(keys.map((key) => ({ type: 'del', key })));
     // This waits for the compaction, and adds lines to LOG too.
@@ -99,7 +99,19 @@ it("keeps LevelDB's own files from growing, while reads and writes continue", as
   }
   isRunning = false;
   await counting;
-  expect(manifests.size).toBeGreaterThan(2);
-  expect(await sizeOfFiles(path, (name) => /^(?:LOG|MANIFEST)/.test(name))).toBeLessThan(65_536);
+  expect(manifests.size).toBeGreaterThanOrEqual(3);
+  const ownFiles = () => sizeOfFiles(path, (name) => /^(?:LOG|MANIFEST)/.test(name));
+  await expect.poll(ownFiles, { timeout: 60_000 }).toBeLessThan(32_768);
   expect(store.writeError()).toBeUndefined();
+});
+
+it('never continues after another process has used the database during a reopening', async () => {
+  const { store, path } = await storeWithRows(1, 1);
+  await store.db.close();
+  await store.db.open();
+  await store.db.close();
+  await (await openStore(path, 'existing')).close();
+  for (let attempt = 0; attempt < 2; attempt++)
+    await expect(store.db.open()).rejects.toMatchObject({ code: 'STORE_LOCKED' });
+  expect((await store.damage).code).toBe('STORE_LOCKED');
 });
