@@ -172,6 +172,26 @@ describe('A11: a conditional write', () => {
     await expect(putText(a, 'x', { ifVersion: 0 })).rejects.toMatchObject({ code: 'DISK_FAILED' });
   });
 
+  it('with a TTL succeeds although one voter always refuses, and another is slow', async () => {
+    const { lan, a, b, c } = await start();
+    lan.override(b, TOPICS.accept, () => async () => wire.encodeAcceptResponse('no'));
+    lan.override(c, TOPICS.accept, (honest) => async (from, body) => {
+      await pause(lan.clock, 300);
+      return honest(from, body);
+    });
+    const write = putText(a, 'x', { ifVersion: 0, ttlMs: 10_000 });
+    expect((await lan.runUntilSettled(write)).version.seq).toBe(1);
+  });
+
+  it('that its caller abandons after the reservation does not delay the next', async () => {
+    const { lan, a, b } = await start();
+    const beforeAccept = () => Promise.reject(new Error('abandoned'));
+    await expect(putText(a, 'x', { ifVersion: 0, beforeAccept })).rejects.toThrow('abandoned');
+    const startMs = lan.clock.now();
+    await lan.runUntilSettled(putText(b, 'y', { ifVersion: 0 }));
+    expect(lan.clock.now() - startMs).toBeLessThan(1_000);
+  });
+
   it('is not delayed by a member that reserves a version and never delivers it', async () => {
     const { lan, a, b, c } = await start();
     lan.override(b, TOPICS.get, () => () => new Promise(() => {}));

@@ -171,13 +171,18 @@ export class Proposer {
         if (isInDoubt && !(await store.has(version.id))) break;
         return undefined;
       }
-      await options.beforeAccept?.(version);
+      await options.beforeAccept?.(version).catch((thrown: unknown) => {
+        client.release(claim, options.isReplicated);
+        throw thrown;
+      });
       // This host was paused, and the voters may have evicted the promises that supersede its own.
       if (clock.now() - startMs > PROMISE_KEEP_MS / 2) break;
       const required = proposalFor(own, granted.accepted);
       const isOwn = required.version.id === version.id;
       const proposal = isOwn ? own : required;
-      const outcome = await client.accept(proposal, granted, options.timing?.contestedMs);
+      // The last round waits for a slow voter, or one that always refuses could block every lease.
+      const contestedMs = n < MAX_ROUNDS - 1 ? options.timing?.contestedMs : undefined;
+      const outcome = await client.accept(proposal, granted, contestedMs);
       if (outcome === 'chosen') {
         await this.#store(proposal);
         if (isOwn) return granted.voters;
