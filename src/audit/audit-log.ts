@@ -103,9 +103,9 @@ interface Size {
 }
 const NO_ROWS: Size = { bytes: 0, bulkBytes: 0 };
 
-function withRow(size: Size, row: Uint8Array, isBulk = isBulkRow(row)): Size {
+function withRow(size: Size, row: Uint8Array, isOfBulk = isBulkRow(row)): Size {
   const bytes = row.length + KEY_BYTES;
-  return { bytes: size.bytes + bytes, bulkBytes: size.bulkBytes + (isBulk ? bytes : 0) };
+  return { bytes: size.bytes + bytes, bulkBytes: size.bulkBytes + (isOfBulk ? bytes : 0) };
 }
 
 /** The rows may have been modified since they were counted. */

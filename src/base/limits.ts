@@ -238,8 +238,6 @@ export const LIMITS = {
   minTtlMs: 1_000,
   maxTtlMs: 30 * 86_400_000,
   /** The highest number of versions that an address can be set to keep. */
-  maxKeep: 1_000_000,
-  /** The highest number of versions that an address can be set to keep. */
   keptVersions: 1_000_000,
   /** The replication factor of DHT records. */
   replication: 5,

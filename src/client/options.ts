@@ -77,8 +77,8 @@ const DURATION: Rule = [
   (value) => isText(value) || (Number.isFinite(value) && Number(value) >= 0),
 ];
 const keep: Rule = [
-  `an integer from 1 to ${LIMITS.maxKeep}, or "all"`,
-  (value) => value === 'all' || (integerFrom(1)[1](value) && Number(value) <= LIMITS.maxKeep),
+  `an integer from 1 to ${LIMITS.keptVersions}, or "all"`,
+  (value) => value === 'all' || (integerFrom(1)[1](value) && Number(value) <= LIMITS.keptVersions),
 ];
 const RETENTION = { keep, ttl: DURATION };
 const POSITION: Rule = [

@@ -536,7 +536,7 @@ const by = z.string().optional().meta({
   description: 'User who wrote the version, according to the host that signed it',
 });
 
-const keep = z.union([z.int().min(1).max(LIMITS.maxKeep), z.literal('all')]).meta({
+const keep = z.union([z.int().min(1).max(LIMITS.keptVersions), z.literal('all')]).meta({
   description: 'Number of versions that the address keeps',
 });
 const ttlMs = count.meta({

@@ -16,6 +16,7 @@ import type { ValidatingDatastore } from '../dht/storage/validating-datastore.ts
 import { FIRST_REJECTION, type Forecast } from '../node/records/growth.ts';
 import type { LogLosses } from '../system/log/buffer.ts';
 import { largestText } from '../ucxl/versions/largest-addresses.ts';
+import { NEARLY_FULL } from '../ucxl/versions/store/quota.ts';
 import type { AddressSize } from '../ucxl/versions/store/store.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 
@@ -58,8 +59,6 @@ export function reserveWarnings(refusal: BzzzError | undefined): readonly Warnin
 
 const percent = (part: number): string => `${Math.floor(100 * part)}%`;
 const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} MiB`;
-/** The usage, as a fraction of capacity, at which warnings start. */
-const NEARLY_FULL = 0.8;
 
 /** A store that will be full within this time gets a warning. */
 const FORECAST_MS = 7 * 86_400_000;

@@ -9,7 +9,7 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, VersionId } from '../../base/brands.ts';
 import { isBadMessage } from '../../base/errors.ts';
 import { mayLackParent } from '../../ucxl/versions/store/gaps.ts';
-import { isCorruption } from '../../ucxl/versions/store/rows.ts';
+import { ifIntact, isCorruption } from '../../ucxl/versions/store/rows.ts';
 import type { FeedEntry, VersionStore } from '../../ucxl/versions/store/store.ts';
 import { openVersion, type Version } from '../../ucxl/versions/store/version.ts';
 import type { FileItem } from './files.ts';
@@ -36,7 +36,7 @@ export class VersionExport implements Disposable {
     this.#store = store;
     this.#clusterId = clusterId;
     this.#end = store.end;
-    this.#hold = store.holdDrops();
+    this.#hold = store.drops.hold();
   }
 
   /** Yields the records. Pass each of them to `itemFor`, in this order. */
@@ -131,9 +131,6 @@ export class VersionExport implements Disposable {
   }
 
   #at(n: number): Promise<Version | undefined> {
-    return this.#store.at(n).catch((thrown: unknown) => {
-      if (!isCorruption(thrown)) throw thrown;
-      return undefined;
-    });
+    return ifIntact(this.#store.at(n));
   }
 }

@@ -13,6 +13,8 @@ import type { AddressSize, VersionStore } from './store/store.ts';
 
 export interface LargestAddressesDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: Pick<VersionStore, 'largest'>;
+  /** Whether to rank by large content, which has its own quota. */
+  readonly ofLarge?: boolean;
 }
 
 const NAMED = 3;
@@ -60,11 +62,11 @@ export class LargestAddresses {
   }
 
   async #search(): Promise<void> {
-    const { store, clock, log } = this.#deps;
+    const { store, clock, log, ofLarge } = this.#deps;
     const startMs = clock.now();
     this.#reuseUntilMs = Number.POSITIVE_INFINITY;
     try {
-      this.#found = await store.largest(CANDIDATES);
+      this.#found = await store.largest(CANDIDATES, ofLarge);
     } catch (thrown) {
       // The store reports disk failures itself.
       log.debug({ error: errorText(thrown) }, 'failed to find the largest files');

@@ -17,12 +17,15 @@ import type { Version } from './store/version.ts';
 export interface QuotaErrorsDeps {
   readonly store: Pick<VersionStore, 'history' | 'sizeOfUser'>;
   readonly largest: Pick<LargestAddresses, 'find'>;
+  readonly largestOfLarge: Pick<LargestAddresses, 'find'>;
   /** The bytes of large content on this host, and the room for more of its own. */
   readonly largeSpace?: () => Room & { readonly used: number };
 }
 
 export class QuotaErrors {
   readonly #deps: QuotaErrorsDeps;
+  /** The errors that are about large content. */
+  readonly #ofLarge = new WeakSet<BzzzError>();
 
   constructor(deps: QuotaErrorsDeps) {
     this.#deps = deps;
@@ -50,7 +53,9 @@ export class QuotaErrors {
       (name) => store.sizeOfUser(name),
       ({ large }) => [[Math.min(large, space.used), space]],
     );
-    if (error !== undefined) throw error;
+    if (error === undefined) return;
+    this.#ofLarge.add(error);
+    throw error;
   }
 
   /** Returns the error to throw for a write that failed with TOO_LARGE. */
@@ -58,11 +63,11 @@ export class QuotaErrors {
     thrown: unknown,
     isVisible: (address: Address) => boolean = () => true,
   ): Promise<unknown> {
-    const { code, message, why, hint, details } = toBzzzError(thrown);
+    const error = toBzzzError(thrown);
+    const { code, message, why, hint, details } = error;
     if (hint !== MAKE_ROOM) return thrown;
-    const largest = (await this.#deps.largest.find()).filter(({ at }) =>
-      isVisible(parseSeries(at)),
-    );
+    const ranking = this.#deps[this.#ofLarge.has(error) ? 'largestOfLarge' : 'largest'];
+    const largest = (await ranking.find()).filter(({ at }) => isVisible(parseSeries(at)));
     if (largest.length === 0) return thrown;
     return new BzzzError(code, message, {
       why: `${why}; the largest addresses are ${largestText(largest)}`,

@@ -153,7 +153,7 @@ interface Committed extends Pick<WriteResult, 'version'> {
   /** For a reserved write, the voters, a majority of which must confirm the version. */
   readonly voters?: readonly PeerId[];
   /** Whether the voters were already asked to confirm it once. */
-  readonly isRepeat?: true;
+  readonly hasReservedAgain?: true;
 }
 
 export class VersionWriter {
@@ -525,7 +525,7 @@ export class VersionWriter {
 
   /** Pushes the version, and returns soon after a majority has it. The other pushes continue. */
   async #replicate(
-    { version, voters, isRepeat }: Committed,
+    { version, voters, hasReservedAgain }: Committed,
     content: Uint8Array | undefined,
     options: WriteOptions,
     isReplicated: boolean,
@@ -537,7 +537,7 @@ export class VersionWriter {
     const confirmed = new Set<PeerId>();
     const refused: Refusal[] = [];
     const needs = needsOf(content);
-    if (!isRepeat) peerSpace?.charge(needs);
+    if (!hasReservedAgain) peerSpace?.charge(needs);
     if (voters !== undefined && (await exchange.reservations.confirms(version, voters)))
       confirmed.add(signer.peerId);
     const isWon = (): boolean => voters === undefined || hasMajority(voters, confirmed);
@@ -549,15 +549,18 @@ export class VersionWriter {
     const answered = new Set<PeerId>();
     // A voter that lacks the reservation does not confirm. Reserving again is faster than the
     // timeout of a stalled voter, which the heir of a lock cannot wait for.
-    const mayRepeat = (): boolean =>
-      version.ttlMs !== undefined && !isRepeat && !isWon() && hasMajority(voters ?? [], holders);
+    const mayReserveAgain = (): boolean =>
+      version.ttlMs !== undefined &&
+      !hasReservedAgain &&
+      !isWon() &&
+      hasMajority(voters ?? [], holders);
     const check = (): void => {
       if (!quorum.isComplete) {
         // Acknowledgments from a newer roster do not count, and a stalled member may send none.
         if (quorum.hasRosterChanged) keepPushing();
         return;
       }
-      if (mayRepeat()) end(STRAGGLER_WAIT_MS);
+      if (mayReserveAgain()) end(STRAGGLER_WAIT_MS);
       if (!isWon()) return;
       // No user waits for an expiry, but other expiries may.
       if (version.isExpiry || exchange.promptPeers().every((other) => answered.has(other)))
@@ -598,13 +601,13 @@ export class VersionWriter {
       void exchange.pusher.push(version, content, () => {});
     }
     timer.clear();
-    if (mayRepeat() && !(await this.#deps.store.isCovered(version))) {
+    if (mayReserveAgain() && !(await this.#deps.store.isCovered(version))) {
       const vote = { isReplicated, sinceMs: clock.now() };
       // If this fails, the error below explains that the version is stored but not confirmed.
       const now = await exchange.proposer.reserveStored(version, vote).catch(() => undefined);
       if (now !== undefined)
         return this.#replicate(
-          { version, voters: now, isRepeat: true },
+          { version, voters: now, hasReservedAgain: true },
           content,
           options,
           isReplicated,

@@ -137,6 +137,20 @@ describe('keep', () => {
     }
   });
 
+  it('stores a pushed content whose version a read has fetched in the same commit', async () => {
+    const { a, b, isolate } = await cluster();
+    await putText(a, 'one', { ...QUORUM, keep: 5 });
+    isolate(a);
+    const { version } = await putText(a, 'two');
+    const contents = new Map([[pinOf('two'), utf8Bytes('two')]]);
+    const results = await Promise.all([
+      b.store.add([version]),
+      b.store.add([version], undefined, contents),
+    ]);
+    expect(results.flat()).toEqual([{ state: 'added' }, { state: 'known' }]);
+    expect(await b.contents.has(pinOf('two'))).toBe(true);
+  });
+
   it('deletes a shared content with the last of its dropped versions', async () => {
     const { lan, a, api } = await cluster();
     const writeAndWait = async (texts: readonly string[]) => {
@@ -185,7 +199,7 @@ describe('keep', () => {
     const { a } = await cluster();
     await write([a], 2, { keep: 1 });
     {
-      using _ = a.store.holdDrops();
+      using _ = a.store.drops.hold();
       expect([await a.compactor.flush(), a.store.count]).toEqual([false, 2]);
     }
     expect([await a.compactor.flush(), a.store.count]).toEqual([true, 1]);
@@ -515,7 +529,9 @@ it.each(['greedy', 'token ci'])('leaves room for large content beside %s', async
   const deps = { store: new MemoryStore(), self: a.signer.peerId, clock: lan.clock };
   const resolver = new Resolver({}, { ...deps, versions, rules, log });
   const put = () => versions.put(resolver, OTHER, new Uint8Array(size), { by, size });
-  expect((await errorOf(put)).message).toMatch(new RegExp(`${by} .*has reached its part`));
+  const { message, why } = await errorOf(put);
+  expect(message).toMatch(new RegExp(`${by} .*has reached its part`));
+  expect(why).toMatch(/page\S* \(1 version, 97\d(?:\.\d)? KiB\)/);
 });
 
 describe.each([{ maxBytes: 100_000 }, { maxContentBytes: 30_000 }])(

@@ -9,7 +9,7 @@ import { decode, encode, field } from '../../../base/codec.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import { seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
-import { isCorruption, rankInKey, readNumber, rowKeys } from '../store/rows.ts';
+import { ifIntact, rankInKey, readNumber, rowKeys } from '../store/rows.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import type { History } from './purge-rule.ts';
@@ -34,13 +34,6 @@ export async function* inBatches<T>(items: AsyncIterable<T>, size = BATCH_SIZE) 
   for await (const item of items) if (batch.push(item) === size) yield batch.splice(0);
   if (batch.length > 0) yield batch;
 }
-
-/** Resolves to undefined if the version is corrupt, or has been deleted. */
-const ifIntact = <T>(reading: Promise<T>): Promise<T | undefined> =>
-  reading.catch((thrown: unknown) => {
-    if (!isCorruption(thrown)) throw thrown;
-    return undefined;
-  });
 
 export async function versionAt(
   store: Pick<VersionStore, 'at'>,

@@ -23,7 +23,7 @@ import { firstKept, includes } from './floor.ts';
 import { type HistoryChanges, loadHistory } from './histories.ts';
 import { forgetReferences } from './references.ts';
 import { unindexRequest } from './request-index.ts';
-import { encodeFeedRow, isCorruption, rankInKey, readNumber, rowKeys } from './rows.ts';
+import { encodeFeedRow, ifIntact, rankInKey, readNumber, rowKeys } from './rows.ts';
 import type { Version } from './version.ts';
 
 /** The parts of one commit of the store. */
@@ -197,7 +197,7 @@ export class Drops {
       const { seq } = rankInKey(key);
       if (seq >= reached) break;
       if (found.length >= limit) return { from: key, reached: seq };
-      const version = await unlessCorrupt(store.at(readNumber(row)));
+      const version = await ifIntact(store.at(readNumber(row)));
       if (version && isDroppable(floor, version, latestSeq)) found.push(version);
       else if (version?.isPurge !== true) sweep.lowest = Math.min(sweep.lowest, seq);
     }
@@ -217,7 +217,7 @@ export class Drops {
     for (const [id, atMs] of this.#dropped) {
       const isDue = atMs <= untilMs || this.#dropped.size - versions.length > maxWaiting;
       if (!isDue || versions.length === limit) break;
-      const version = await unlessCorrupt(store.version(id));
+      const version = await ifIntact(store.version(id));
       if (version !== undefined) versions.push(version);
       else {
         await kv.del(rowKeys.dropped(id));
@@ -286,7 +286,7 @@ async function drop(
     counters.addToTotals(await removeHead(batch, version));
     await dropDuplicate(batch, version, {
       histories,
-      version: (id) => unlessCorrupt(store.version(id)),
+      version: (id) => ifIntact(store.version(id)),
       addToTotals: (change) => counters.addToTotals(change),
     });
   }
@@ -304,10 +304,3 @@ function redundant(statements: readonly Version[]): readonly Version[] {
     return isCompaction && statements.some(replaces);
   });
 }
-
-/** A corrupt version stays, and must not keep the others from being dropped. */
-const unlessCorrupt = (read: Promise<Version | undefined>): Promise<Version | undefined> =>
-  read.catch((thrown: unknown) => {
-    if (!isCorruption(thrown)) throw thrown;
-    return undefined;
-  });

@@ -18,7 +18,7 @@ import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import { latestVersion, Mainline, type ReadableVersions } from './mainline.ts';
 import { loadCopies } from './request-index.ts';
-import { isCorruption, rankInKey, readNumber, rowKeys } from './rows.ts';
+import { ifIntact, rankInKey, readNumber, rowKeys } from './rows.ts';
 import { areDuplicates, byRank, type Rank, type Version } from './version.ts';
 
 export interface DuplicatesDeps {
@@ -285,9 +285,6 @@ export class Duplicates {
 
   /** Returns undefined for a corrupt version, which must not make the others unreadable. */
   #load(id: VersionId): Promise<Version | undefined> {
-    return this.#deps.store.version(id).catch((thrown: unknown) => {
-      if (!isCorruption(thrown)) throw thrown;
-      return undefined;
-    });
+    return ifIntact(this.#deps.store.version(id));
   }
 }

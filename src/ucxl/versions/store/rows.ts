@@ -134,6 +134,13 @@ export const decodeFeedRow = (row: Uint8Array): StoredEnvelope => ({
 export const isCorruption = (thrown: unknown): boolean =>
   thrown instanceof BzzzError && ['BAD_MESSAGE', 'STORE_CORRUPT'].includes(thrown.code);
 
+/** Resolves to undefined if a row is corrupt or missing, so that it does not block the others. */
+export const ifIntact = <T>(reading: Promise<T>): Promise<T | undefined> =>
+  reading.catch((thrown: unknown) => {
+    if (!isCorruption(thrown)) throw thrown;
+    return undefined;
+  });
+
 /** Returns undefined if the row is corrupt. */
 export function readIntact(clusterId: ClusterId, row: StoredEnvelope): Version | undefined {
   try {

@@ -271,11 +271,14 @@ export class VersionStore {
     }
   }
 
-  /** Returns the addresses whose versions take the most space. It reads a row for every address. */
-  async largest(limit: number): Promise<readonly AddressSize[]> {
+  /**
+   * Returns the addresses whose versions take the most space. It reads a row for every address.
+   * @param ofLarge whether to count large content, instead of records and small content.
+   */
+  async largest(limit: number, ofLarge = false): Promise<readonly AddressSize[]> {
     const largest: AddressSize[] = [];
-    for await (const { at, versions, records, small } of this.histories()) {
-      const bytes = records + small;
+    for await (const { at, versions, records, small, large } of this.histories()) {
+      const bytes = ofLarge ? large : records + small;
       if (bytes <= (largest[limit - 1]?.bytes ?? 0)) continue;
       largest.push({ at, versions, bytes });
       largest.sort((a, b) => b.bytes - a.bytes).splice(limit);
@@ -330,11 +333,6 @@ export class VersionStore {
    */
   followsGap(version: Version, n: number, from: number): Promise<boolean> {
     return this.#gaps.isMissed(version, n, from);
-  }
-
-  /** Keeps every version and content until the result is disposed of. */
-  holdDrops(): Disposable {
-    return this.drops.hold();
   }
 
   /** Yields the feed offsets of the versions that have a content. See `indexed`. */
@@ -600,7 +598,7 @@ export class VersionStore {
         quotaError === undefined
           ? await admit(batch, version, changes.end, rows)
           : { state: 'refused', reason: quotaError };
-      const lacksContent = await this.#addContent(write, admission, batch);
+      const lacksContent = await this.#addContent(write, admission, batch, built.has(version.id));
       admissions.push(lacksContent ? { ...admission, lacksContent } : admission);
       if (admission.state === 'known' && admission.isDropped)
         effects.push(() => this.drops.noteDropped(version));
@@ -628,20 +626,25 @@ export class VersionStore {
     return admissions;
   }
 
-  /** Adds the content of a stored version to the batch. @returns true if it was left out. */
+  /**
+   * Adds the content of a stored version to the batch.
+   * @param isInBatch whether the batch has added the version. It is then new, although `known`.
+   * @returns true if the content was left out.
+   */
   async #addContent(
     { version, content, isContentDeclined }: PendingWrite,
     admission: Admission,
     batch: ContentBatch,
+    isInBatch: boolean,
   ): Promise<boolean> {
     if ('isDropped' in admission) return false;
     const { state } = admission;
     const { pin, author } = version;
     if (pin === null || state === 'early' || state === 'refused') return false;
-    if (state === 'known' && (await this.#deps.contents.refuses(pin))) return true;
+    const isReplay = state === 'known' && !isInBatch;
+    if (isReplay && (await this.#deps.contents.refuses(pin))) return true;
     // A replay must not restore a pruned content, or its sender could fill any author's quota.
-    if (state === 'known' && ((await batch.isPruned(pin)) || !this.#isAuthorized(version)))
-      return true;
+    if (isReplay && ((await batch.isPruned(pin)) || !this.#isAuthorized(version))) return true;
     if (isContentDeclined) return !(await batch.hasContent(pin));
     if (content === undefined) return false;
     return (await batch.addContent(pin, content, author, isExempt(version))) === 'over quota';
