@@ -24,7 +24,7 @@ async function followJobs() {
 
 async function run(job) {
   const { files } = await bzzz.list(`fleet/jobs/${job}`);
-  if (files.length !== 1) return; // It has a claim or a result beside its input.
+  if (files.length !== 1 || !files[0].path.endsWith('/input')) return; // It is claimed or done.
   await using claim = await bzzz.lock(`fleet/jobs/${job}/claim`, { ttl: '10s', wait: 0 });
   await sleep(config.workMs, undefined, { signal: claim.signal });
   const message = JSON.stringify({ job, worker, output: files[0].text().toUpperCase() });

@@ -37,8 +37,8 @@ def follow_config():
 
 
 def run(job):
-    listing = json.load(call(f"records/discover?address=fleet/jobs/{job}&values=true"))
-    if len(files := listing["response"]["data"]["found"]) != 1:
+    page = json.load(call(f"records/discover?address=fleet/jobs/{job}&values=true"))["response"]
+    if len(files := page["data"]["found"]) != 1 or not files[0]["address"].endswith("/input"):
         return
     claim = {"address": f"fleet/jobs/{job}/claim", "owner": os.urandom(16).hex()}
     token = json.load(call("locks/acquire", **claim, ttlMs=10_000))["token"]
