@@ -148,7 +148,10 @@ export const ERRORS = {
     'the ciphertext was modified, is for an unknown key, or has a different label or associated data',
     'use the same cluster, label and associated data as for encryption',
   ]),
-  TOO_LARGE: kind(2, 413, ['the input exceeds a size limit', 'reduce the size of the input']),
+  TOO_LARGE: kind(2, 413, [
+    'the input exceeds a size limit, or the store is full',
+    'reduce the size of the input, or run `bzzz compact` or raise storage.capacity',
+  ]),
   LOOSE_PERMISSIONS: kind(2, 400, [
     'the file can be read or modified by other users',
     'restrict the file and its directory to the user that runs bzzz',

@@ -194,7 +194,7 @@ export const HOST = {
     'BZZZ_AUDIT_CAPACITY',
     is.size(2 ** 20, 2 ** 40),
     LIMITS.auditLogBytes,
-    'Size of the audit log; entries that are not about files can use twice as much',
+    'Size of the hash chain of the audit log; the whole log can take three times as much',
     { defaultText: '256MiB', live: true },
   ),
   notifyUrl: defineSetting(
