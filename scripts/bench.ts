@@ -21,6 +21,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     command: { summary: 'Startup time of the command line' },
     confined: { summary: 'Signing with 256 MiB and half a CPU per daemon' },
     consistency: { summary: 'Writes, reads and signing, against etcd or the previous release' },
+    coordination: { summary: 'Expiring values, locks, counters and listings, against etcd' },
     core: { summary: 'The targets for signing, puts, startup, encryption and an idle cluster' },
     cost: { summary: 'Signing latency, throughput and CPU time' },
     decrypt: { summary: 'Decryption with SOPS and age' },
