@@ -98,7 +98,7 @@ it('a small write takes one message and one commit of 13 rows per host, and no l
   await putText(lan.hosts[0]!, 'text');
   for (const { wantList } of lan.hosts) await wantList.scan();
   const latest = ['read a', 'read A'];
-  const stored = [...latest, 'read k', 'commit a b c f h i k m o s total u z'];
+  const stored = [...latest, 'read R', 'read k', 'commit R a b c f h i k m o s total u'];
   expect(logs).toEqual({
     a: ['read m', ...latest, 'read m', 'read i', ...stored],
     b: ['read i', 'read m', ...stored],
