@@ -44,14 +44,14 @@ describe('a request that includes the preimage of its message', () => {
           message: new Uint8Array(length),
           shown: new Uint8Array(beside),
           fresh: false,
-          timeoutMs: 1,
+          timeoutMs: 60_000,
         },
         forever(),
       );
     const tooLarge = { code: 'TOO_LARGE' };
     await expect(ask(32, 1_048_577)).rejects.toMatchObject(tooLarge);
     await expect(ask(1_048_576, 4_097)).rejects.toMatchObject(tooLarge);
-    await expect(ask(4_096, 1_048_576)).rejects.not.toMatchObject(tooLarge);
+    expect((await ask(4_096, 1_048_576)).signature).toHaveLength(128);
   });
 });
 
