@@ -36,6 +36,8 @@ export interface Edit {
 export interface DropsDeps {
   readonly kv: KeyValue;
   readonly now: () => number;
+  /** Yields to the event loop. */
+  readonly nextTurn: () => Promise<void>;
   readonly store: {
     at(n: number): Promise<Version>;
     version(id: VersionId): Promise<Version | undefined>;
@@ -69,6 +71,9 @@ export interface DropBatch {
   commit(): Promise<boolean>;
 }
 
+/** Versions processed before yielding to the event loop. Each takes several reads. */
+const YIELD_EVERY = 32;
+
 const newSweep = (): Sweep => ({ lowest: Number.POSITIVE_INFINITY, isOutdated: false });
 
 export class Drops {
@@ -83,6 +88,7 @@ export class Drops {
   /** Of the dropped versions that have a content, the one that was dropped last. */
   readonly #lastWithContent = new Map<string, VersionId>();
   #holds = 0;
+  #processed = 0;
 
   constructor(deps: DropsDeps) {
     this.#deps = deps;
@@ -151,8 +157,10 @@ export class Drops {
     const commit = (): Promise<boolean> =>
       this.#editUnlessHeld(async (edit) => {
         const dropped: Version[] = [];
-        for (const version of versions)
+        for (const version of versions) {
+          await this.#pace();
           if (await drop(edit, version, this.#deps)) dropped.push(version);
+        }
         for (const { at, sweep, from, reached } of steps) {
           (await edit.histories.edit(at)).swept = Math.min(sweep.lowest, reached);
           if (from === undefined && !sweep.isOutdated) edit.batch.del(rowKeys.due(at));
@@ -173,6 +181,11 @@ export class Drops {
         };
       });
     return { versions, isFull, commit };
+  }
+
+  /** Call it for each version, so that a batch does not delay signatures. */
+  async #pace(): Promise<void> {
+    if (++this.#processed % YIELD_EVERY === 0) await this.#deps.nextTurn();
   }
 
   /** @returns false if the versions are held, in which case `work` does not run. */
@@ -217,6 +230,7 @@ export class Drops {
     for (const [id, atMs] of this.#dropped) {
       const isDue = atMs <= untilMs || this.#dropped.size - versions.length > maxWaiting;
       if (!isDue || versions.length === limit) break;
+      await this.#pace();
       const version = await ifIntact(store.version(id));
       if (version !== undefined) versions.push(version);
       else {
@@ -247,9 +261,12 @@ export class Drops {
     return this.#editUnlessHeld(async ({ batch, histories }) => {
       const last = versions.filter((version) => this.isLastWithContent(version));
       const pins = new Set(last.flatMap(({ pin }) => pin ?? []));
-      for (const pin of pins)
+      for (const pin of pins) {
+        await this.#pace();
         if (await forgetReferences(batch, pin)) await batch.forgetContent(pin);
+      }
       for (const version of versions) {
+        await this.#pace();
         batch.del(rowKeys.dropped(version.id));
         if (version.isCompaction) continue;
         await unindexRequest(batch, version);

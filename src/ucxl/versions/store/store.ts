@@ -166,9 +166,9 @@ export class VersionStore {
   ) {
     this.#unindexed = unindexed;
     const now = (): number => deps.clock?.now() ?? 0;
-    this.drops = new Drops({ kv: deps.kv, now, store: this, edit: (work) => this.#edit(work) });
+    const { kv, clusterId, nextTurn } = deps;
+    this.drops = new Drops({ kv, now, nextTurn, store: this, edit: (work) => this.#edit(work) });
     this.#deps = deps;
-    const { kv, clusterId } = deps;
     this.#gaps = new GapReports({ kv, clusterId, openedAt: counters.end, store: this });
     this.gate = new DiskGate(deps.reserve);
     this.#incarnations = incarnations;
