@@ -39,7 +39,7 @@ const keep = values.keep === undefined ? Math.floor(count / 2) : whole('keep', 1
 const heapMb = whole('heap-mb', 64);
 const steps = someOf('only', values.only, ['snapshot', 'compact', 'purge']);
 const address = addressOfPath('bench/history');
-const STEP_MS = 3_600_000;
+const STEP_MS = 4 * 3_600_000;
 const PAUSE_MS = 200;
 
 const seconds = (ms: number): number => round(ms / 1_000, 1);
