@@ -53,7 +53,8 @@ async function recordedAt(): Promise<string | undefined> {
 }
 
 beforeAll(async () => {
-  cluster = await Cluster.start(3);
+  // An automatic snapshot would be recorded too, at an unknown time.
+  cluster = await Cluster.start(3, { BZZZ_SNAPSHOT_DIR: 'off' });
   await succeed('key create release --threshold 2 --parties 3');
   await succeed('put large.bin -', { input: randomBytes(1_000_000) });
 });
