@@ -1,12 +1,16 @@
 /**
- * Load shedding. While the event loop lags, expensive requests run one at a time. Without this, an
- * overloaded host would work on all requests at once and finish none before its client times out.
+ * Load shedding. While the event loop lags, only a limited number of expensive requests run. Without
+ * this, an overloaded host would work on all requests at once and finish none before its client
+ * times out.
  *
  * | event loop | running requests | a new request                      |
  * | ---------- | ---------------- | ---------------------------------- |
  * | fast       | any number       | starts                             |
- * | lagging    | none             | starts                             |
- * | lagging    | one or more      | is queued, and fails after 20 s    |
+ * | lagging    | below the limit  | starts                             |
+ * | lagging    | at the limit     | is queued, and fails after 20 s    |
+ *
+ * The limit is adaptive. Requests that run together share sessions, commits and messages, so it is
+ * high as long as heartbeats are on time. Lag that endangers them halves it, down to one request.
  *
  * The queue is LIFO, because the client of the oldest request is the next to time out. A request
  * whose client has disconnected never starts.
@@ -22,10 +26,14 @@ export interface LoadShedderDeps {
   readonly nextTurn: () => Promise<void>;
 }
 
-/** The concurrency limit while the event loop lags. */
-export const LAG_CONCURRENCY = 1;
+/** The highest concurrency limit while the event loop lags. */
+export const LAG_CONCURRENCY = 256;
 /** The event loop lags if `PROBE_TURNS` iterations take longer than this. */
 const LAG_MS = 100;
+/** Above this lag, one iteration takes a quarter of the default election timeout. */
+const SEVERE_LAG_MS = 750;
+/** The factor by which each probe without severe lag raises the limit. */
+const GROWTH = 1.25;
 /** If a client disconnected right after its request, this many iterations suffice to notice it. */
 const PROBE_TURNS = 3;
 /**
@@ -49,8 +57,11 @@ export class LoadShedder {
   readonly #deps: LoadShedderDeps;
   /** Oldest first. */
   readonly #queue = new Set<QueuedRequest>();
-  /** The running requests. Their ages are checked only while the event loop lags. */
+  /** The running requests, oldest first. Their ages are checked only while the event loop lags. */
   readonly #running = new Set<RunningRequest>();
+  #limit = LAG_CONCURRENCY;
+  /** The probe that began in this iteration of the event loop. */
+  #probe: Promise<boolean> | undefined;
   #isStartingQueued = false;
   #closedBy: Error | undefined;
 
@@ -66,7 +77,8 @@ export class LoadShedder {
     const isLagging = await this.#isLagging();
     signal.throwIfAborted();
     if (this.#closedBy !== undefined) throw this.#closedBy;
-    const request = isLagging && this.#isFull() ? await this.#wait(signal) : this.#start();
+    const isFull = isLagging && this.#free() <= 0;
+    const request = isFull ? await this.#wait(signal) : this.#start();
     try {
       return await work();
     } finally {
@@ -87,19 +99,34 @@ export class LoadShedder {
     return request;
   }
 
-  #isFull(): boolean {
+  /** The number of requests that may still start while the event loop lags. */
+  #free(): number {
     const oldest = this.#deps.clock.now() - MAX_COUNTED_MS;
     for (const request of this.#running) {
-      if (request.startedAt <= oldest) this.#running.delete(request);
+      if (request.startedAt > oldest) break;
+      this.#running.delete(request);
     }
-    return this.#running.size >= LAG_CONCURRENCY;
+    return this.#limit - this.#running.size;
   }
 
-  async #isLagging(): Promise<boolean> {
+  /** Requests that arrive together share a probe, so that they also start together. */
+  #isLagging(): Promise<boolean> {
+    this.#probe ??= this.#measureLag();
+    return this.#probe;
+  }
+
+  async #measureLag(): Promise<boolean> {
     const { clock, nextTurn } = this.#deps;
     const startedAt = clock.now();
-    for (let turn = 0; turn < PROBE_TURNS; turn++) await nextTurn();
-    return clock.now() - startedAt > LAG_MS;
+    await nextTurn();
+    this.#probe = undefined;
+    for (let turn = 1; turn < PROBE_TURNS; turn++) await nextTurn();
+    const lagMs = clock.now() - startedAt;
+    this.#limit =
+      lagMs > SEVERE_LAG_MS
+        ? Math.max(1, Math.min(this.#limit, this.#running.size) >> 1)
+        : Math.min(LAG_CONCURRENCY, Math.ceil(this.#limit * GROWTH));
+    return lagMs > LAG_MS;
   }
 
   /** Resolves when the request has been admitted and counted as running. */
@@ -122,16 +149,19 @@ export class LoadShedder {
     }
   }
 
-  /** Starts queued requests one after another until the queue is empty. */
+  /** Starts queued requests until the queue is empty. */
   async #startQueued(): Promise<void> {
     this.#isStartingQueued = true;
     while (this.#queue.size > 0) {
-      const isFull = (await this.#isLagging()) && this.#isFull();
-      const newest = [...this.#queue].at(-1);
-      if (isFull) await pause(this.#deps.clock, POLL_MS);
-      else if (newest !== undefined) {
-        this.#queue.delete(newest);
-        newest.start();
+      // Even a fast event loop gets only a batch at a time, because the whole queue could stall it.
+      const count = (await this.#isLagging()) ? this.#free() : this.#limit;
+      if (count <= 0) {
+        await pause(this.#deps.clock, POLL_MS);
+        continue;
+      }
+      for (const queued of [...this.#queue].slice(-count).reverse()) {
+        this.#queue.delete(queued);
+        queued.start();
       }
     }
     this.#isStartingQueued = false;

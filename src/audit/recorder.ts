@@ -6,7 +6,7 @@
  * These events are always written:
  *
  * - the actions of the daemon's owner, except reads and repeated `BULK_ACTIONS`
- * - successful API calls, except reads and `BULK_ACTIONS`; the API's rate limits bound their number
+ * - successful API calls, except reads and repeated `BULK_ACTIONS`; the API's rate limits bound their number
  * - the first row about each message for which this host has created a signature share
  * - new signatures, decryptions, changes that a quorum agreed to, and `LOCAL` events
  *
@@ -55,12 +55,7 @@ const messageId = ({
 
 /** The rows that one sender can cause per ten minutes. */
 export const AUDIT_ROWS = {
-  /**
-   * Successful `BULK_ACTIONS`. This exceeds the 130,000 record writes that a host can do in that
-   * time.
-   */
-  bulk: 200_000,
-  /** The other `BULK_ACTIONS`. Contention for a file must not suppress a key's refused requests. */
+  /** Failed `BULK_ACTIONS`. Contention for a file must not suppress a key's refused requests. */
   failedBulk: 100,
   /** Cached signatures, which repeat an earlier result. */
   cached: 1_000,
@@ -102,7 +97,7 @@ const isAgreed = ({ action, outcome, details }: AuditEvent): boolean =>
   outcome === 'ok' &&
   (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
 
-/** The only successful calls whose rows may be suppressed, apart from cached signatures. */
+/** Calls that programs make in a loop. The rows of their repeats are suppressed. */
 export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'record.put',
   'record.post',
@@ -155,7 +150,7 @@ function limitOf(event: AuditEvent, sender: string): Limit | undefined {
   if (isRead(action)) return outcome === 'ok' ? 'reads' : 'failedReads';
   if (sender === OWNER || LOCAL.has(action)) return undefined;
   if (action === CONTRIBUTED) return (details?.part ?? 1) === 1 ? undefined : 'parts';
-  if (BULK_ACTIONS.has(action)) return outcome === 'ok' ? 'bulk' : 'failedBulk';
+  if (BULK_ACTIONS.has(action)) return outcome === 'ok' ? undefined : 'failedBulk';
   if (outcome !== 'ok') return 'other';
   if (details?.cached === true) return 'cached';
   if (isAgreed(event) || isClient(sender)) return undefined;
@@ -214,7 +209,6 @@ export class Recorder {
     };
     const allowance = (entries: number) => new Allowance({ ...limits, entries }, clock);
     this.#allowances = {
-      bulk: allowance(AUDIT_ROWS.bulk),
       failedBulk: allowance(AUDIT_ROWS.failedBulk),
       cached: allowance(AUDIT_ROWS.cached),
       answers: allowance(AUDIT_ROWS.answers),

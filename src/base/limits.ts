@@ -226,12 +226,6 @@ export const LIMITS = {
   cachedSignatures: 1_048_576,
   /** The signed record of one version at an address. */
   versionBytes: 4_096,
-  /**
-   * The rate limit for one host's writes: a burst of this many versions, then one per
-   * `versionEveryMs`.
-   */
-  versionBurst: 10_000,
-  versionEveryMs: 5,
   /** The parents of one version, that is, the concurrent versions that it can merge. */
   versionParents: 64,
   /** The range of a value's time to live. */

@@ -6,6 +6,7 @@ import { type TestClock, testClock } from '../support/world.ts';
 
 const QUICK_MS = 1;
 const SLOW_MS = 50;
+const STALLED_MS = 400;
 
 let clock: TestClock;
 /** The duration of one iteration of the event loop. */
@@ -42,8 +43,8 @@ async function askMany(count: number): Promise<Asked[]> {
   const all: Asked[] = [];
   for (let name = 0; name < count; name++) {
     all.push(ask(name));
-    await setImmediate();
   }
+  await setImmediate();
   return all;
 }
 
@@ -62,8 +63,8 @@ const FIRST = Array.from({ length: LAG_CONCURRENCY }, (_, name) => name);
 describe('requests', () => {
   it('all start at once while the event loop is fast', async () => {
     turnMs = QUICK_MS;
-    await askMany(50);
-    expect(started.size).toBe(50);
+    await askMany(2 * LAG_CONCURRENCY);
+    expect(started.size).toBe(2 * LAG_CONCURRENCY);
   });
 
   it('queue while the event loop lags, and start newest first', async () => {
@@ -72,6 +73,25 @@ describe('requests', () => {
     started.get(0)?.();
     await pass();
     expect(names()).toEqual([...FIRST, LAG_CONCURRENCY + 2]);
+  });
+
+  it('start as a batch when a batch ends', async () => {
+    await askMany(LAG_CONCURRENCY + 100);
+    for (const name of FIRST.slice(0, 64)) started.get(name)?.();
+    await pass(20);
+    expect(started.size).toBe(LAG_CONCURRENCY + 64);
+  });
+
+  it('run one at a time while the lag endangers heartbeats, and together after that', async () => {
+    turnMs = STALLED_MS;
+    await askMany(64);
+    expect(names()).toEqual([0]);
+    started.get(0)?.();
+    await pass(20);
+    expect(names()).toEqual([0, 63]);
+    turnMs = SLOW_MS;
+    await pass(400);
+    expect(started.size).toBe(64);
   });
 
   it('start when the lag ends', async () => {
@@ -95,10 +115,10 @@ describe('requests', () => {
 
   it('fail with BUSY if newer ones keep them queued for too long', async () => {
     const oldest = (await askMany(LAG_CONCURRENCY + 1)).at(-1);
-    for (let newer = 1; clock.now() <= QUEUE_TIMEOUT_MS; newer++) {
-      ask(LAG_CONCURRENCY + newer);
+    for (let name = LAG_CONCURRENCY + 1; clock.now() <= QUEUE_TIMEOUT_MS;) {
+      for (const _ of FIRST) ask(name++);
       await setImmediate();
-      [...started.values()][newer - 1]?.();
+      for (const finish of started.values()) finish();
       await pass();
     }
     expect(names()).not.toContain(LAG_CONCURRENCY);

@@ -327,14 +327,12 @@ describe('the recorder', () => {
     expect(audited.length).toBe(22_000);
   });
 
-  it('records more writes than a host accepts in ten minutes, then summarises only those', () => {
+  it('records every successful write, at any rate', () => {
     const { recorder, audited, attach } = world();
     attach();
     const event = { actor: 'token ci', outcome: 'ok' } as const;
     for (let i = 0; i < 250_000; i++) recorder.record({ ...event, action: 'record.put' });
-    expect(audited.length).toBe(200_000);
-    for (let i = 0; i < 50; i++) recorder.record({ ...event, action: 'record.remove' });
-    expect(audited.length).toBe(200_050);
+    expect(audited.length).toBe(250_000);
   });
 
   describe('under repeated requests for one file', () => {

@@ -89,7 +89,7 @@ it('a control socket at its connection limit responds BUSY, and recovers', async
 it('requests above the limit of a token wait for a slot, and get BUSY if none is freed', async () => {
   const clock = testClock(0);
   const slots = new RequestSlots(clock);
-  const [release] = await times(64, () => slots.take('ci', 'request'));
+  const [release] = await times(256, () => slots.take('ci', 'request'));
   const [first, second] = [slots.take('ci', 'request'), slots.take('ci', 'request')];
   await slots.take('other', 'request');
   release?.();

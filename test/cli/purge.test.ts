@@ -60,7 +60,7 @@ it('purges the deleted files of a directory, and does not warn about content the
   expect(stdout).toMatch(/^purged +2 versions of 2 files\nerased on /);
 });
 
-it('waits for the write rate limit, as the other commands for directories do', async () => {
+it('waits for a rate limit, as the other commands for directories do', async () => {
   h.node.set('purge', async (address) => {
     if (purged.push(address) === 1)
       throw new BzzzError('BUSY', 'too fast', { details: { waitMs: 1 } });

@@ -1,9 +1,8 @@
-/** Write rate limiting: one member writes as fast as it can while the others work normally. */
+/** Fairness: one member writes as fast as it can while the others work normally. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { PutResponse, ResolveResponse } from '../../src/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 const at = (name: string | number): string => `ucxl://shared:notes@lab:many/${name}`;
 const put = (node: TestNode, address: string, text: string): Promise<PutResponse> =>
@@ -15,12 +14,10 @@ const addressesOn = async (node: TestNode): Promise<string> => {
   );
 };
 
-it('a greedy writer is throttled, and other members are still served', async () => {
-  const launch = await patchedLaunchOptions();
-  const cluster = await Cluster.start(2, {}, (i) => (i === 2 ? launch : undefined));
+it('a greedy writer is never refused, and other members are still served', async () => {
+  const cluster = await Cluster.start(3);
   try {
-    const greedy = await addPatchedDaemon(cluster, 'small-burst.ts');
-    const [a, b] = [cluster.node(0), cluster.node(1)];
+    const [a, b, greedy] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     /** Returns the median time of a write on one host plus a read on the other, in ms. */
     const medianLatency = async (round: string): Promise<number> => {
       const times: number[] = [];
@@ -38,28 +35,19 @@ it('a greedy writer is throttled, and other members are still served', async () 
     };
     const before = await medianLatency('before');
     let isOver = false;
-    let [written, refused] = [0, 0];
+    let written = 0;
     const writers = Array.from({ length: 8 }, async (_, writer) => {
       for (let n = 0; !isOver; n++) {
-        try {
-          await put(greedy, at(`greedy-${writer}-${n}`), 'text');
-          written++;
-        } catch (thrown) {
-          expect(thrown).toMatchObject({
-            code: 'BUSY',
-            message: expect.stringContaining('has exceeded the write rate limit'),
-          });
-          refused++;
-        }
+        await put(greedy, at(`greedy-${writer}-${n}`), 'text');
+        written++;
       }
     });
-    await until('it is refused', async () => refused > 0);
+    await until('it has started', async () => written > 200);
     const during = await medianLatency('during');
     isOver = true;
     await Promise.all(writers);
-    console.log(`${written} written, ${refused} refused; others: ${before} ms, then ${during} ms`);
-    expect(written).toBeGreaterThanOrEqual(200);
-    // A client that retries immediately still uses CPU time on the machine that all hosts share.
+    console.log(`${written} written; others: ${before} ms, then ${during} ms`);
+    // The writer uses CPU time on the machine that all hosts share.
     expect(during).toBeLessThan(10 * before + 1_000);
     await until('all have the same', async () => {
       const [first, ...rest] = await Promise.all(cluster.nodes.map(addressesOn));

@@ -26,7 +26,6 @@ import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
-import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
 import type { Needs, PeerSpace } from '../../dht/peer-space.ts';
 import { meets, outcomeOf, quorumSizes } from '../../dht/quorum.ts';
 import { type Refusal, refusalsField, type WriteOutcome } from '../../dht/refusal.ts';
@@ -61,7 +60,6 @@ import {
   type VersionBody,
 } from './store/version.ts';
 import type { AckListener } from './sync/pusher.ts';
-import { OWN_RATE, rateLimitError } from './sync/rate-limits.ts';
 
 export interface VersionWriterDeps {
   readonly store: VersionStore;
@@ -86,8 +84,6 @@ export interface VersionWriterDeps {
   readonly clusterId: ClusterId;
   readonly clock: Clock;
   readonly members: () => readonly PeerId[];
-  /** The rate limit for local writes. @default OWN_RATE */
-  readonly rate?: Rate;
 }
 
 /** The fields of a new version that the caller chooses. */
@@ -159,7 +155,6 @@ interface Committed extends Pick<WriteResult, 'version'> {
 export class VersionWriter {
   readonly #deps: VersionWriterDeps;
   readonly #queue = new KeyQueue();
-  readonly #rates = new TokenBuckets(1);
   /** The address, number and time of the recent versions with a time to live. */
   readonly #leases = new BoundedMap<string, true>(MAX_LEASES);
 
@@ -173,7 +168,7 @@ export class VersionWriter {
    * details include `version`, the write is kept and replicates later.
    * @throws GONE if the request repeats a write that was purged.
    * @throws TOO_LARGE if this host or too many members have no space for the write.
-   * @throws BUSY if the rate limit is exceeded; DISK_FAILED.
+   * @throws DISK_FAILED.
    */
   async write(
     address: Address,
@@ -230,7 +225,6 @@ export class VersionWriter {
       const earlier = statements.find((one) => includes(one.floor, floor));
       if (earlier !== undefined)
         return earlier.isCompaction && first === undefined ? earlier : undefined;
-      this.#countWrite();
       const body = { ...DELETION, at, seq, floor, parents: [], timeMs: clock.wallMs() };
       const record = signVersion(signer, clusterId, { ...body, isCompaction: true });
       await this.#add(record, DELETION);
@@ -398,7 +392,6 @@ export class VersionWriter {
     // The successor of a value that expires must drop it.
     if (heads[0]?.ttlMs !== undefined) await this.#deps.exchange.requireFloors();
     const floor = floorOfWrite(state, options);
-    this.#countWrite();
     const parents = await this.#withMarkers(at, heads);
     const { require: required, ifVersion, replaces, ttlMs } = options;
     // A write with a condition must not lose silently to a concurrent one.
@@ -416,12 +409,6 @@ export class VersionWriter {
     const markers = (await this.#deps.purges?.markersMissedBy(at, heads)) ?? [];
     if (markers.length === 0) return heads;
     return [...heads.slice(0, LIMITS.versionParents - markers.length), ...markers].sort(byRank);
-  }
-
-  #countWrite(): void {
-    const { signer, clock, rate = OWN_RATE } = this.#deps;
-    const waitMs = this.#rates.take(signer.peerId, rate, clock.now());
-    if (waitMs > 0) throw rateLimitError(signer.peerId, rate, waitMs);
   }
 
   /**

@@ -7,8 +7,8 @@ import type { VersionId } from '../../../src/base/brands.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { MAX_BALLOTS } from '../../../src/ucxl/versions/conditional/ballot-store.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
+import { PUSH_RATE } from '../../../src/ucxl/versions/exchange.ts';
 import { signVersion, type VersionBody } from '../../../src/ucxl/versions/store/version.ts';
-import { PUSH_RATE } from '../../../src/ucxl/versions/sync/rate-limits.ts';
 import {
   decodeGetResponse,
   decodePushResponse,
@@ -100,24 +100,7 @@ describe('a member that writes endlessly', () => {
     expect(small.store.end).toBe(20);
   });
 
-  it('is rate-limited, without affecting other members', async () => {
-    const lan = new TestLan();
-    const rate = { burst: 20, everyMs: 500 };
-    const [greedy, other] = [await lan.add('greedy', { rate }), await lan.add('other', { rate })];
-    const request = 'ab'.repeat(16);
-    await putText(greedy, 'asked', { request });
-    for (let n = 1; n < rate.burst; n++) await putText(greedy, `${n}`);
-    await expect(putText(greedy, 'more')).rejects.toMatchObject({
-      code: 'BUSY',
-      details: { waitMs: rate.everyMs },
-    });
-    expect((await putText(greedy, 'asked', { request })).version.seq).toBe(1);
-    expect((await putText(other, 'mine')).version.seq).toBe(21);
-    lan.clock.advance(rate.everyMs);
-    expect((await putText(greedy, 'later')).version.seq).toBe(22);
-  });
-
-  it('cannot evade the rate limit by pushing versions in bulk', async () => {
+  it('is rate-limited if it pushes versions in bulk', async () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const { peerId } = await testSigner('greedy');

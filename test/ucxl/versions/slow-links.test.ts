@@ -94,3 +94,17 @@ it('fetches contents for longer than the idle timeout of a minute', async () => 
   const found = await fetcher.findAll(new Set(pins), new Set(), new AbortController().signal);
   expect(found.size).toBe(50);
 });
+
+it.each([
+  [500, 'quorum'],
+  [60_000, 'local'],
+])("a write that must wait %i ms for a peer's rate limit reaches %s", async (waitMs, ack) => {
+  const lan = new TestLan();
+  const [writer, peer] = [await lan.add('writer'), await lan.add('peer')];
+  const endMs = lan.clock.now() + waitMs;
+  lan.override(peer, TOPICS.push, (honest) => (from, body) => {
+    if (lan.clock.now() >= endMs) return honest(from, body);
+    throw new BzzzError('BUSY', 'too fast', { details: { waitMs } });
+  });
+  expect(await lan.runUntilSettled(putText(writer, 'text'))).toMatchObject({ ack });
+});

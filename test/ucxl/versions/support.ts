@@ -10,7 +10,6 @@ import type { DiskReserve } from '../../../src/base/disk-reserve.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { Listeners } from '../../../src/base/listeners.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
-import type { Rate } from '../../../src/base/token-buckets.ts';
 import { DEFAULT_QUOTAS } from '../../../src/dht/capacity.ts';
 import { type Configurations, currentOf } from '../../../src/roster/quorums.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
@@ -99,8 +98,6 @@ interface HostOptions {
   readonly bufferBytes?: number;
   /** The retention settings. */
   readonly rule?: () => RetentionRule;
-  /** The rate limit for local writes. */
-  readonly rate?: Rate;
   /** Whether the host was restored from a backup. */
   readonly mustAbstain?: () => boolean;
 }
@@ -138,7 +135,6 @@ export class TestLan {
       maxContentBytes,
       isEnabled = () => true,
       mustAbstain = () => false,
-      rate,
       bufferBytes,
       reserve,
       rule = () => ({ keep: 0, ageMs: 0 }),
@@ -232,7 +228,6 @@ export class TestLan {
       clusterId: CLUSTER,
       clock: this.clock,
       members: () => currentOf(this.roster(self)).members,
-      ...(rate === undefined ? {} : { rate }),
     });
     const kill = (): void => {
       lifecycle.isOver = true;

@@ -127,7 +127,7 @@ const YIELD_EVERY = 32;
 const RECENT_CACHE_SIZE = 1_024;
 /**
  * After a gap, a version's number cannot be checked, and a faulty member could use up the numbers of an
- * address. They are bounded by the Unix time in ms, which grows faster than hosts may write. This is
+ * address. They are bounded by the Unix time in ms, which grows about as fast as hosts can write. This is
  * the bound for a host whose clock is not set.
  */
 const MIN_MAX_SEQ = 1e12;

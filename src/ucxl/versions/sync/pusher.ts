@@ -11,6 +11,7 @@ import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { errorText, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { pause } from '../../../base/pause.ts';
 import type { Clock, Direct, Logger } from '../../../base/ports.ts';
 import { slowestMs } from '../../../base/progress-deadline.ts';
 import type { Refusal } from '../../../dht/refusal.ts';
@@ -63,6 +64,8 @@ interface Message {
 /** A message is closed at either limit, so that it is verified quickly and suits a slow link. */
 export const MAX_PUSH_VERSIONS = 32;
 const MAX_PUSH_BYTES = 131_072;
+/** The shortest wait for a peer's rate limit, so that a faulty peer cannot cause a busy loop. */
+const MIN_WAIT_MS = 20;
 
 export class Pusher {
   /** The number of versions that peers accepted. */
@@ -152,12 +155,10 @@ export class Pusher {
 
   /** @returns the versions that the peer could not store because it lacks a parent. */
   async #send(peer: PeerId, items: readonly Item[], body: Uint8Array): Promise<readonly Item[]> {
-    const { direct, log, timeoutMs } = this.#deps;
+    const { log } = this.#deps;
     let response: PushResponse;
     try {
-      // The usual timeout covers one content. A batch gets more time.
-      const limitMs = timeoutMs(peer) + slowestMs(Math.max(0, body.length - LIMITS.contentBytes));
-      response = decodePushResponse(await direct.request(peer, TOPICS.push, body, limitMs));
+      response = decodePushResponse(await this.#request(peer, body));
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to push a version to host');
       const { code } = toBzzzError(thrown);
@@ -179,6 +180,23 @@ export class Pusher {
       onAck(peer, { lacksContent, isConfirmed, status: response.status });
     }
     return items.filter((_, i) => statuses[i] === 'early');
+  }
+
+  /** Backpressure: a push above the peer's rate limit waits, and keeps its place in the window. */
+  async #request(peer: PeerId, body: Uint8Array): Promise<Uint8Array> {
+    const { direct, clock, timeoutMs } = this.#deps;
+    // The usual timeout covers one content. A batch gets more time.
+    const limitMs = timeoutMs(peer) + slowestMs(Math.max(0, body.length - LIMITS.contentBytes));
+    for (const endMs = clock.now() + limitMs; ;) {
+      try {
+        return await direct.request(peer, TOPICS.push, body, limitMs);
+      } catch (thrown) {
+        const { code, details } = toBzzzError(thrown);
+        const waitMs = Math.max(MIN_WAIT_MS, Number(details.waitMs));
+        if (code !== 'BUSY' || !(clock.now() + waitMs < endMs)) throw thrown;
+        await pause(clock, waitMs);
+      }
+    }
   }
 }
 
