@@ -318,7 +318,9 @@ export interface FrostSuite extends Sharing {
     random: Random,
   ): { readonly nonces: SigningNonces; readonly commitment: NonceCommitment };
   /**
-   * Validates a commitment's points. Call it on receipt: the result is cached for later steps.
+   * Validates a commitment's points. The functions below do so too, and throw BAD_MESSAGE for another
+   * signer's commitment exactly if this one does. They skip the points that it has accepted, which they
+   * recognize by object identity.
    * @throws BAD_MESSAGE.
    */
   checkCommitment(commitment: NonceCommitment): void;
@@ -328,7 +330,9 @@ export interface FrostSuite extends Sharing {
    * Computes a signature share (RFC 9591 §5.2). The nonces are consumed even if the call fails
    * (invariant N2 in src/INVARIANTS.md).
    * @param commitments one for each signer, including this one, in any order.
-   * @throws INTERNAL if the nonces were already used or do not match this signer's commitment.
+   * Pass the same array to `aggregate`, which then reuses the group commitment.
+   * @throws BAD_MESSAGE for an invalid commitment; INTERNAL if the nonces were already used or do not
+   * match this signer's commitment.
    */
   sign(
     key: SigningKey,
@@ -339,7 +343,7 @@ export interface FrostSuite extends Sharing {
   ): Uint8Array;
   /**
    * Verifies one signature share (RFC 9591 §5.3).
-   * @throws INTERNAL if `index` is not a signer.
+   * @throws BAD_MESSAGE for an invalid commitment; INTERNAL if `index` is not a signer.
    */
   verifySignatureShare(
     key: SigningKey,
@@ -349,10 +353,11 @@ export interface FrostSuite extends Sharing {
     share: Uint8Array,
   ): boolean;
   /**
-   * Aggregates the shares and verifies the signature (RFC 9591 §5.3). The shares are verified
-   * individually only if that fails.
+   * Aggregates the shares and verifies the signature independently of the signing code (RFC 9591
+   * §5.3). The shares are verified individually only if that fails.
    * @param shares one per commitment, keyed by signer index.
-   * @throws INTERNAL if shares and commitments do not correspond.
+   * @throws BAD_MESSAGE for an invalid commitment; INTERNAL if shares and commitments do not
+   * correspond.
    */
   aggregate(
     key: SigningKey,
@@ -360,7 +365,7 @@ export interface FrostSuite extends Sharing {
     message: Message,
     shares: ReadonlyMap<number, Uint8Array>,
   ): Aggregate;
-  /** Verifies a signature independently of the signing code. Returns false for malformed input. */
+  /** Verifies a signature with code that signing does not call. Returns false for malformed input. */
   verify(groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean;
 }
 

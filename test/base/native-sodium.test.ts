@@ -22,6 +22,7 @@ async function load(hasAddon: boolean) {
     ...(await import('../../src/base/native-sodium.ts')).nativeSodium(),
     ...(await import('../../src/base/envelope.ts')),
     ...(await import('../../src/threshold/groups/encoded-sodium.ts')),
+    ...(await import('../../src/threshold/suites/ed25519.ts')),
   };
 }
 
@@ -81,12 +82,45 @@ describe('the libsodium addon', () => {
     expect(envelopes.map((envelope) => accepts(native, envelope))).toEqual(verdicts);
   });
 
+  it('does not change which signatures of a threshold key are valid', () => {
+    const message = Uint8Array.of(1);
+    // The last two have a nonce point or a key of small order.
+    for (const [a, r] of [
+      [5n, 7n],
+      [5n, 0n],
+      [0n, 7n],
+    ] as const) {
+      const [publicKey, nonce] = [
+        BASE.multiplyUnsafe(a).toBytes(),
+        BASE.multiplyUnsafe(r).toBytes(),
+      ];
+      const digest = createHash('sha512').update(nonce).update(publicKey).update(message).digest();
+      const response = Fn.add(r, Fn.mul(Fn.create(bytesToNumberLE(digest)), a));
+      const verdicts = ({ ed25519Suite }: typeof native) =>
+        [response, response + 1n, response + Fn.ORDER].map((z) =>
+          ed25519Suite.verify(
+            publicKey,
+            message,
+            Uint8Array.of(...nonce, ...numberToBytesLE(z, 32)),
+          ),
+        );
+      expect(verdicts(native)).toEqual(verdicts(portable));
+      if (a * r !== 0n) expect(verdicts(native)).toEqual([true, false, false]);
+    }
+  });
+
   it.skipIf(native.addon === undefined)('leaves the decision on a rejection to OpenSSL', () => {
     const verify = vi
       .spyOn(native.addon!, 'crypto_sign_verify_detached')
       .mockReturnValueOnce(false);
     expect(accepts(native, craft(5n, ZERO, 8n, ZERO))).toBe(true);
     expect(verify).toHaveBeenCalledOnce();
+    verify.mockReturnValueOnce(false);
+    const { secretKey, publicKey } = ed25519.keygen();
+    const message = Uint8Array.of(1);
+    const signature = ed25519.sign(message, secretKey);
+    expect(native.ed25519Suite.verify(publicKey, message, signature)).toBe(true);
+    expect(verify).toHaveBeenCalledTimes(2);
     verify.mockRestore();
   });
 

@@ -172,13 +172,7 @@ describe('the source tree', () => {
     ['src/cli/run.ts', ['commander']],
     [
       'src/cli/commands/signing/verify-file.ts',
-      [
-        '@noble/curves/ed25519.js',
-        'commander',
-        'libsodium-wrappers-sumo',
-        'multiformats',
-        'multiformats/bases/base32',
-      ],
+      ['@noble/curves/ed25519.js', 'commander', 'multiformats', 'multiformats/bases/base32'],
     ],
   ])('loads no unexpected library together with %s', (entry, expected) => {
     const loaded = new Set([entry]);

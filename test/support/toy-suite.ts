@@ -42,6 +42,11 @@ function elementOf(bytes: Uint8Array): bigint {
   return n;
 }
 
+function checkCommitment({ hiding, binding }: NonceCommitment): void {
+  elementOf(hiding);
+  elementOf(binding);
+}
+
 /** The modular inverse, by Euclid's algorithm. It takes few steps for differences of indices. */
 export function inverse(a: bigint): bigint {
   let [r, nextR, t, nextT] = [Q, mod(a), 0n, 1n];
@@ -167,6 +172,7 @@ export function toySuite(): ToySuite {
     index,
     share,
   ) => {
+    commitments.forEach(checkCommitment);
     try {
       const { challenge, rho } = signingFactors(key.groupKey, commitments, message);
       const one = commitments.find((c) => c.index === index);
@@ -216,10 +222,7 @@ export function toySuite(): ToySuite {
         commitment: { index: share.index, hiding, binding: scalarBytes(pair.binding) },
       };
     },
-    checkCommitment({ hiding, binding }) {
-      elementOf(hiding);
-      elementOf(binding);
-    },
+    checkCommitment,
     wipeNonces: (nonces) => void live.delete(nonces),
     sign(key, share, nonces, commitments, message) {
       const pair = known.get(nonces);

@@ -10,7 +10,7 @@ import { describe, expect, it } from 'vitest';
 import { fromHex, scalarBytes, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { deriveAddress } from '../../src/client/wallets/addresses.ts';
 import { decodeXpub, encodeXpub, taprootAddress } from '../../src/formats/wallet-addresses.ts';
-import { CURVES, deriveKey, extendedKey } from '../../src/threshold/derivation/derive.ts';
+import { deriveKey, extendedKey, PRIMITIVES } from '../../src/threshold/derivation/derive.ts';
 import { formatPath } from '../../src/threshold/derivation/path.ts';
 import { childOf, type ExtendedKey, signingKeyOf } from '../../src/threshold/derivation/schemes.ts';
 import { DERIVATION_SUITES, SUITES } from '../../src/threshold/suite-names.ts';
@@ -116,7 +116,7 @@ describe.skipIf(lacksVectors('bips'))('the vectors of', () => {
     );
     expect(steps).toHaveLength(6);
     for (const { path, xpub, parent } of steps) {
-      const child = childOf('ecdsa-secp256k1', parent, path.at(-1)!, CURVES);
+      const child = childOf('ecdsa-secp256k1', parent, path.at(-1)!, PRIMITIVES);
       expect(encodeXpub(child, path, parent.publicKey)).toBe(xpub);
     }
   });
@@ -137,10 +137,10 @@ describe.skipIf(lacksVectors('bips'))('the vectors of', () => {
     expect(cases).toHaveLength(3);
     for (const [, path, internal, address] of cases) {
       const child = indicesOf(`m/${path}`).reduce(
-        (parent, index) => childOf('secp256k1-tr', parent, index, CURVES),
+        (parent, index) => childOf('secp256k1-tr', parent, index, PRIMITIVES),
         account,
       );
-      const { internalKey, publicKey } = signingKeyOf('secp256k1-tr', child, CURVES);
+      const { internalKey, publicKey } = signingKeyOf('secp256k1-tr', child, PRIMITIVES);
       expect([toHex(internalKey!), taprootAddress(publicKey.slice(1))]).toEqual([
         internal,
         address,
@@ -154,7 +154,7 @@ describe.skipIf(lacksVectors('bips'))('the vectors of', () => {
     const secret = BigInt(`0x${given.internalPrivkey}`);
     const publicKey = secp256k1.getPublicKey(fromHex(given.internalPrivkey)!);
     const internal = { publicKey, negate: false, tweak: 0n, chainCode: new Uint8Array() };
-    const { negate, tweak, ...output } = signingKeyOf('secp256k1-tr', internal, CURVES);
+    const { negate, tweak, ...output } = signingKeyOf('secp256k1-tr', internal, PRIMITIVES);
     const derived = secp256k1.Point.Fn.create((negate ? -secret : secret) + tweak);
     expect(toHex(scalarBytes(derived))).toBe(intermediary.tweakedPrivkey);
     expect(taprootAddress(output.publicKey.slice(1))).toBe(scriptPubKey[0].expected.bip350Address);

@@ -6,6 +6,8 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { bytesToNumberBE, bytesToNumberLE } from '@noble/curves/utils.js';
+import { hmac } from '@noble/hashes/hmac.js';
+import { sha512 } from '@noble/hashes/sha2.js';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
@@ -14,9 +16,9 @@ import type { BitcoinNetwork } from '../../formats/types.ts';
 import { solanaAddress, taprootAddress } from '../../formats/wallet-addresses.ts';
 import { type DerivationPath, parsePath } from '../../threshold/derivation/path.ts';
 import {
-  type Curves,
   childOf,
   type DerivedKey,
+  type Primitives,
   signingKeyOf,
 } from '../../threshold/derivation/schemes.ts';
 import type { DerivationSuiteName } from '../../threshold/suite-names.ts';
@@ -51,7 +53,7 @@ const SUITES: Readonly<Record<Chain, DerivationSuiteName>> = {
 };
 
 /** The scalars are public, so variable-time multiplication is safe. */
-const CURVES: Curves = {
+const PRIMITIVES: Primitives = {
   secp256k1(point, scalar) {
     const { Point } = secp256k1;
     const sum = Point.fromBytes(point).add(Point.BASE.multiplyUnsafe(bytesToNumberBE(scalar)));
@@ -62,13 +64,14 @@ const CURVES: Curves = {
     const sum = Point.fromBytes(point).add(Point.BASE.multiplyUnsafe(bytesToNumberLE(scalar)));
     return sum.is0() ? null : sum.toBytes();
   },
+  hmacSha512: (key, data) => hmac(sha512, key, data),
 };
 
 /** A wallet's paths differ in the last step, so the key is validated and their parent derived once. */
 const parents = new BoundedMap<string, Root>(64);
 
 function descend(suite: DerivationSuiteName, from: Root, path: DerivationPath): Root {
-  const child = path.reduce((parent, index) => childOf(suite, parent, index, CURVES), from);
+  const child = path.reduce((parent, index) => childOf(suite, parent, index, PRIMITIVES), from);
   return { ...child, network: from.network };
 }
 
@@ -93,7 +96,7 @@ function derive(chain: Chain, input: AddressKey, text: string): DerivedKey & Roo
   }
   if (path.length === 0) return parent;
   const child = descend(suite, parent, path.slice(-1));
-  return { ...signingKeyOf(suite, child, CURVES), network: child.network };
+  return { ...signingKeyOf(suite, child, PRIMITIVES), network: child.network };
 }
 
 /**

@@ -4,12 +4,11 @@
  * tweak, so derived keys need no storage. All values in this file are public.
  *
  * Every customer's address depends on these definitions, so they must never change. The file also
- * runs in browsers, and its callers supply the point arithmetic.
+ * runs in browsers, and its callers supply the point arithmetic and HMAC.
  * @module
  */
 import { bytesToNumberBE, bytesToNumberLE, numberToBytesLE } from '@noble/curves/utils.js';
-import { hmac } from '@noble/hashes/hmac.js';
-import { sha256, sha512 } from '@noble/hashes/sha2.js';
+import { sha256 } from '@noble/hashes/sha2.js';
 import { concatBytes, hexToBytes, utf8ToBytes } from '@noble/hashes/utils.js';
 import { BzzzError } from '../../base/errors.ts';
 import type { DerivationSuiteName } from '../suite-names.ts';
@@ -20,9 +19,10 @@ const ED25519_ORDER = 2n ** 252n + 27742317777372353535851937790883648493n;
 /** Returns `point + scalar * G`, or null for the identity. Both have the curve's usual encoding. */
 type AddBase = (point: Uint8Array, scalar: Uint8Array) => Uint8Array | null;
 
-export interface Curves {
+export interface Primitives {
   readonly secp256k1: AddBase;
   readonly ed25519: AddBase;
+  readonly hmacSha512: (key: Uint8Array, data: Uint8Array) => Uint8Array;
 }
 
 /** A public key with its chain code, and its relation to the group key. */
@@ -93,26 +93,26 @@ function existing(point: Uint8Array | null): Uint8Array {
   });
 }
 
-function addSecp256k1(key: ExtendedKey, scalar: Uint8Array, curves: Curves): ExtendedKey {
+function addSecp256k1(key: ExtendedKey, scalar: Uint8Array, primitives: Primitives): ExtendedKey {
   const offset = bytesToNumberBE(scalar);
-  const sum = offset < SECP256K1_ORDER ? curves.secp256k1(key.publicKey, scalar) : null;
+  const sum = offset < SECP256K1_ORDER ? primitives.secp256k1(key.publicKey, scalar) : null;
   return { ...key, publicKey: existing(sum), tweak: (key.tweak + offset) % SECP256K1_ORDER };
 }
 
 /** BIP 32, "Public parent key → public child key". */
-function secp256k1Child(parent: ExtendedKey, index: number, curves: Curves): ExtendedKey {
-  const mac = hmac(sha512, parent.chainCode, concatBytes(parent.publicKey, uint32(index)));
-  return { ...addSecp256k1(parent, mac.subarray(0, 32), curves), chainCode: mac.slice(32) };
+function secp256k1Child(parent: ExtendedKey, index: number, primitives: Primitives): ExtendedKey {
+  const mac = primitives.hmacSha512(parent.chainCode, concatBytes(parent.publicKey, uint32(index)));
+  return { ...addSecp256k1(parent, mac.subarray(0, 32), primitives), chainCode: mac.slice(32) };
 }
 
 /** The public child key of BIP32-Ed25519. The offset is 8 times the first 28 bytes of Z. */
-function ed25519Child(parent: ExtendedKey, index: number, curves: Curves): ExtendedKey {
+function ed25519Child(parent: ExtendedKey, index: number, primitives: Primitives): ExtendedKey {
   const data = concatBytes(parent.publicKey, uint32(index, true));
   const mac = (prefix: number): Uint8Array =>
-    hmac(sha512, parent.chainCode, concatBytes(Uint8Array.of(prefix), data));
+    primitives.hmacSha512(parent.chainCode, concatBytes(Uint8Array.of(prefix), data));
   const offset = 8n * bytesToNumberLE(mac(2).subarray(0, 28));
   return {
-    publicKey: existing(curves.ed25519(parent.publicKey, numberToBytesLE(offset, 32))),
+    publicKey: existing(primitives.ed25519(parent.publicKey, numberToBytesLE(offset, 32))),
     negate: false,
     tweak: (parent.tweak + offset) % ED25519_ORDER,
     chainCode: mac(3).slice(32),
@@ -128,8 +128,8 @@ export const childOf = (
   suite: DerivationSuiteName,
   parent: ExtendedKey,
   index: number,
-  curves: Curves,
-): ExtendedKey => (suite === 'ed25519' ? ed25519Child : secp256k1Child)(parent, index, curves);
+  primitives: Primitives,
+): ExtendedKey => (suite === 'ed25519' ? ed25519Child : secp256k1Child)(parent, index, primitives);
 
 const TAP_TWEAK = sha256(utf8ToBytes('TapTweak'));
 
@@ -141,10 +141,10 @@ const TAP_TWEAK = sha256(utf8ToBytes('TapTweak'));
 export function signingKeyOf(
   suite: DerivationSuiteName,
   descendant: ExtendedKey,
-  curves: Curves,
+  primitives: Primitives,
 ): DerivedKey {
   if (suite !== 'secp256k1-tr') return descendant;
   const internalKey = descendant.publicKey.slice(1);
   const scalar = sha256(concatBytes(TAP_TWEAK, TAP_TWEAK, internalKey));
-  return { ...addSecp256k1(withEvenY(descendant), scalar, curves), internalKey };
+  return { ...addSecp256k1(withEvenY(descendant), scalar, primitives), internalKey };
 }

@@ -7,15 +7,15 @@ import type { FROST, FROSTPoint } from '@noble/curves/abstract/frost.js';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import type { Group } from '../groups/group.ts';
+import type { Scalar } from '../groups/scalar-field.ts';
 import type { FrostSuiteName } from '../suite-names.ts';
 import type { IncrementalHash } from '../types.ts';
 
 /** Operations for messages that are hashed incrementally instead of being held in memory. */
 export interface HashedParts {
   h4(): IncrementalHash;
+  /** Its digest, reduced to a scalar, is the challenge. */
   challenge(groupCommitment: Uint8Array, groupKey: Uint8Array): IncrementalHash;
-  /** Reduces the challenge digest to a scalar. */
-  toScalar(digest: Uint8Array): bigint;
   /** Verifies a signature given its challenge digest, independently of the signing code. */
   verify(groupKey: Uint8Array, digest: Uint8Array, signature: Uint8Array): boolean;
 }
@@ -29,13 +29,16 @@ export interface Ciphersuite<P extends FROSTPoint<P>> {
    * `compute_challenge` (RFC 9591 §4.6).
    * @param groupKey the normalised group key.
    */
-  computeChallenge(groupCommitment: Uint8Array, groupKey: Uint8Array, message: Uint8Array): bigint;
+  computeChallenge(groupCommitment: Uint8Array, groupKey: Uint8Array, message: Uint8Array): Scalar;
   /** Absent if the suite can only sign messages that fit in memory. */
   readonly hashed?: HashedParts;
   /** Post-processes the summed commitments of a new key. Taproot applies its tweak here. */
   adjustOutcome(commitments: readonly P[]): readonly P[];
   encodeSignature(groupCommitment: Uint8Array, z: Uint8Array): Uint8Array;
+  /** The verifier that `aggregate` runs on a new signature, which is independent of the signing code. */
   verify(groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
+  /** Replaces `verify` everywhere else. It gives the same results, but may use the signers' library. */
+  readonly verifyFaster?: Ciphersuite<P>['verify'];
   publicKeyBytes(groupKey: Uint8Array): Uint8Array;
 }
 

@@ -16,11 +16,13 @@ export function deriving<P extends FROSTPoint<P>>(
   const { Point, scalars } = group;
   return {
     deriveShare({ index, signingShare }, { negate, tweak }) {
+      if (!negate && tweak === 0n) return { index, signingShare: signingShare.copy() };
       const [offset, share] = [Point.Fn.toBytes(tweak), reveal(signingShare)];
       const derived = negate ? scalars.sub(offset, share) : scalars.add(offset, share);
       return { index, signingShare: new Secret(derived) };
     },
     derivePublic(key, { publicKey, negate, tweak }) {
+      if (!negate && tweak === 0n) return key;
       const signed = (bytes: Uint8Array): P => {
         const point = decodePoint(group, 'public key', bytes);
         return negate ? point.negate() : point;

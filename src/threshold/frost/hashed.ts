@@ -7,13 +7,9 @@
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
 import { toHex } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
+import type { Scalar } from '../groups/scalar-field.ts';
 import type { HashedMessage, Message } from '../types.ts';
 import type { Ciphersuite, HashedParts } from './ciphersuite.ts';
-
-type Parts<P extends FROSTPoint<P>> = Pick<
-  Ciphersuite<P>,
-  'hashed' | 'computeChallenge' | 'verify'
->;
 
 /**
  * Identifies a challenge of one message. It includes the public key, because with the challenge of a
@@ -39,17 +35,19 @@ function requireHashed({ hashed }: { readonly hashed?: HashedParts }): HashedPar
 
 /** Returns a challenge function that accepts both in-memory and hashed messages. */
 export const challengeOfAny =
-  <P extends FROSTPoint<P>>(parts: Parts<P>) =>
-  (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Message): bigint =>
-    message instanceof Uint8Array
-      ? parts.computeChallenge(groupCommitment, groupKey, message)
-      : requireHashed(parts).toScalar(digestOf(message, groupCommitment, groupKey));
+  <P extends FROSTPoint<P>>(parts: Ciphersuite<P>) =>
+  (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Message): Scalar => {
+    if (message instanceof Uint8Array)
+      return parts.computeChallenge(groupCommitment, groupKey, message);
+    requireHashed(parts);
+    return parts.group.scalars.reduce(digestOf(message, groupCommitment, groupKey));
+  };
 
 /** Returns a verifier that accepts both in-memory and hashed messages. */
 export const verifyAny =
-  <P extends FROSTPoint<P>>(parts: Parts<P>, pointBytes: number) =>
+  <P extends FROSTPoint<P>>(parts: Ciphersuite<P>) =>
   (groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean => {
     if (message instanceof Uint8Array) return parts.verify(groupKey, message, signature);
-    const digest = digestOf(message, signature.subarray(0, pointBytes), groupKey);
+    const digest = digestOf(message, signature.subarray(0, parts.group.pointBytes), groupKey);
     return requireHashed(parts).verify(groupKey, digest, signature);
   };

@@ -8,7 +8,7 @@ import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
 import { assert } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import { checkElement, decodePoint, type Group, hashToScalar } from '../groups/group.ts';
-import { isZero, type Scalar, ScalarArena } from '../groups/scalar-field.ts';
+import { isZero, SCALAR_BYTES, type Scalar, ScalarArena } from '../groups/scalar-field.ts';
 import { lagrange } from '../groups/scalars.ts';
 import type { NonceCommitment } from '../types.ts';
 
@@ -16,7 +16,7 @@ import type { NonceCommitment } from '../types.ts';
 export const HASH_TAGS = { H1: 'rho', H2: 'chal', H3: 'nonce', H4: 'msg', H5: 'com' } as const;
 
 /** Keyed by identifier. */
-export type BindingFactors = ReadonlyMap<number, bigint>;
+export type BindingFactors = ReadonlyMap<number, Scalar>;
 
 /** Computes H4 or H5, the two hash functions that return bytes instead of a scalar. */
 export const hashToBytes = <P extends FROSTPoint<P>>(
@@ -25,8 +25,12 @@ export const hashToBytes = <P extends FROSTPoint<P>>(
   bytes: Uint8Array,
 ): Uint8Array => group.hash(Buffer.concat([Buffer.from(group.context + HASH_TAGS[name]), bytes]));
 
-const serializeIdentifier = <P extends FROSTPoint<P>>(group: Group<P>, index: number): Uint8Array =>
-  group.Point.Fn.toBytes(BigInt(index));
+/** `SerializeScalar` (§3.1) for a small integer, which needs no BigInt. */
+function serializeIdentifier<P extends FROSTPoint<P>>(group: Group<P>, index: number): Scalar {
+  const littleEndian = new Uint8Array(SCALAR_BYTES);
+  for (let rest = index, k = 0; rest > 0; rest >>>= 8) littleEndian[k++] = rest;
+  return group.Point.Fn.isLE ? littleEndian : littleEndian.reverse();
+}
 
 /**
  * `nonce_generate` (§4.1). Hashing in the share protects against a weak random source. The caller
@@ -78,7 +82,7 @@ export const participantsFromCommitmentList = (
  * `binding_factor_for_participant` (§4.3).
  * @throws INTERNAL if the participant is not a signer.
  */
-export function bindingFactorForParticipant(factors: BindingFactors, identifier: number): bigint {
+export function bindingFactorForParticipant(factors: BindingFactors, identifier: number): Scalar {
   const factor = factors.get(identifier);
   assert(factor !== undefined, 'every signer must have a binding factor');
   return factor;
@@ -86,7 +90,7 @@ export function bindingFactorForParticipant(factors: BindingFactors, identifier:
 
 /**
  * The first half of `compute_binding_factors` (§4.4): its variable `rho_input_prefix`. It identifies
- * a signing package, so it is also the key of the cache in package-values.ts.
+ * a signing package, so package-values.ts also uses it to recognize one.
  * @param messageHash H4 of the message.
  */
 export const rhoInputPrefix = <P extends FROSTPoint<P>>(
@@ -121,12 +125,12 @@ export const computeBindingFactors = <P extends FROSTPoint<P>>(
 export interface OwnCommitment {
   readonly index: number;
   /** Returns the public point (hiding nonce + binding nonce · binding factor)·G. */
-  readonly commitmentShare: (bindingFactor: bigint) => Uint8Array;
+  readonly commitmentShare: (bindingFactor: Scalar) => Uint8Array;
 }
 
 /**
  * `compute_group_commitment` (§4.5): R = Σ (hiding commitment + binding factor · binding commitment).
- * @throws BAD_MESSAGE for an invalid commitment.
+ * @throws BAD_MESSAGE if {@link checkCommitment} does for one of the commitments.
  */
 export function computeGroupCommitment<P extends FROSTPoint<P>>(
   group: Group<P>,
@@ -135,24 +139,35 @@ export function computeGroupCommitment<P extends FROSTPoint<P>>(
   own?: OwnCommitment,
 ): Uint8Array {
   const { Point, encoded } = group;
-  const factorOf = ({ index }: NonceCommitment): bigint =>
+  const factorOf = ({ index }: NonceCommitment): Scalar =>
     bindingFactorForParticipant(factors, index);
   if (encoded === undefined) {
     const hidings = commitments.map((c) => decodePoint(group, 'hiding commitment', c.hiding));
     const bindings = commitments.map((c) => decodePoint(group, 'binding commitment', c.binding));
     return hidings
       .reduce((sum, point) => sum.add(point), Point.ZERO)
-      .add(mulAddUnsafe(Point, bindings, commitments.map(factorOf)))
+      .add(
+        mulAddUnsafe(
+          Point,
+          bindings,
+          commitments.map((c) => Point.Fn.fromBytes(factorOf(c))),
+        ),
+      )
       .toBytes();
   }
-  for (const commitment of commitments) checkCommitment(group, commitment);
   const points = commitments.map((c) =>
     c.index === own?.index ? own.commitmentShare(factorOf(c)) : c.hiding,
   );
   const products = commitments
     .filter(({ index }) => index !== own?.index)
-    .map((c) => ({ point: c.binding, scalar: Point.Fn.toBytes(factorOf(c)) }));
-  return encoded.combine(points, products);
+    .map((c) => ({ point: c.binding, scalar: factorOf(c) }));
+  try {
+    return encoded.combine(points, products);
+  } catch (error) {
+    // `combine` validates the points, but does not say whether it failed because of one.
+    for (const commitment of commitments) checkCommitment(group, commitment);
+    throw error;
+  }
 }
 
 /**
@@ -173,5 +188,5 @@ export function checkCommitment<P extends FROSTPoint<P>>(
  */
 export const computeChallenge =
   <P extends FROSTPoint<P>>(group: Group<P>, tag = group.context + HASH_TAGS.H2) =>
-  (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Uint8Array): bigint =>
+  (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Uint8Array): Scalar =>
     hashToScalar(group, tag, Buffer.concat([groupCommitment, groupKey, message]));

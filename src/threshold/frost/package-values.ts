@@ -3,12 +3,13 @@
  * the group commitment and the challenge (RFC 9591 §4.4 to §4.6).
  *
  * The group commitment dominates the cost of a signature share, and aggregation needs it again, so
- * the values of recent packages are cached.
+ * the values are cached for as long as the array of commitments exists.
  * @module
  */
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
-import { BoundedMap } from '../../base/bounded-map.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import type { Group } from '../groups/group.ts';
+import type { Scalar } from '../groups/scalar-field.ts';
 import type { Message, NonceCommitment, SigningKey } from '../types.ts';
 import {
   type BindingFactors,
@@ -23,15 +24,14 @@ interface PackageValues {
   /** The encoded group commitment R. */
   readonly groupCommitment: Uint8Array;
   readonly bindingFactors: BindingFactors;
-  readonly challenge: bigint;
+  readonly challenge: Scalar;
 }
-
-/** Capacity of the cache. More than the number of packages in progress at any time. */
-const CACHED_PACKAGES = 64;
 
 /** A cache entry. The challenge is added once it is known. */
 interface CacheEntry extends Pick<PackageValues, 'groupCommitment' | 'bindingFactors'> {
-  challenge?: bigint;
+  /** Detects that the same commitments are used with another key or message. */
+  readonly prefix: Uint8Array;
+  challenge?: Scalar;
 }
 
 type WithGroupKey = Pick<SigningKey, 'groupKey'>;
@@ -59,9 +59,9 @@ export interface PackageFunctions {
 /** @param computeChallenge the suite's challenge function, from RFC 9591 §4.6 or BIP 340. */
 export function packageValues<P extends FROSTPoint<P>>(
   group: Group<P>,
-  computeChallenge: (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Message) => bigint,
+  computeChallenge: (groupCommitment: Uint8Array, groupKey: Uint8Array, message: Message) => Scalar,
 ): PackageFunctions {
-  const cache = new BoundedMap<string, CacheEntry>(CACHED_PACKAGES);
+  const cache = new WeakMap<readonly NonceCommitment[], CacheEntry>();
   const entryOf = (
     key: WithGroupKey,
     commitments: readonly NonceCommitment[],
@@ -69,13 +69,12 @@ export function packageValues<P extends FROSTPoint<P>>(
     own?: OwnCommitment,
   ): CacheEntry => {
     const prefix = rhoInputPrefix(group, group.normalise(key.groupKey), commitments, h4);
-    const name = prefix.toString('latin1');
-    const cached = cache.get(name);
-    if (cached !== undefined) return cached;
+    const cached = cache.get(commitments);
+    if (cached !== undefined && equalBytes(cached.prefix, prefix)) return cached;
     const bindingFactors = computeBindingFactors(group, prefix, commitments);
     const groupCommitment = computeGroupCommitment(group, commitments, bindingFactors, own);
-    const values: CacheEntry = { groupCommitment, bindingFactors };
-    cache.set(name, values);
+    const values: CacheEntry = { prefix, groupCommitment, bindingFactors };
+    cache.set(commitments, values);
     return values;
   };
   return {

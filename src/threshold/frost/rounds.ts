@@ -73,7 +73,6 @@ export function sign<P extends FROSTPoint<P>>(
   message: Message,
 ): Uint8Array {
   const { index } = share;
-  const { Fn } = group.Point;
   const listed = commitments.find((entry) => entry.index === index);
   assert(
     listed !== undefined &&
@@ -85,8 +84,8 @@ export function sign<P extends FROSTPoint<P>>(
   using arena = new ScalarArena(group.scalars);
   // The group commitment needs this sum too, for the signer's own term.
   const nonceShare = memoize(
-    (bindingFactor: bigint): Scalar =>
-      arena.add(nonces.hiding, arena.mul(nonces.binding, Fn.toBytes(bindingFactor))),
+    (bindingFactor: Scalar): Scalar =>
+      arena.add(nonces.hiding, arena.mul(nonces.binding, bindingFactor)),
   );
   const { bindingFactors, groupCommitment, challenge } = valuesOf(key, commitments, message, {
     index,
@@ -113,7 +112,7 @@ interface ShareInputs {
   readonly nonceShare: Scalar;
   readonly lambda: bigint;
   readonly secret: Scalar;
-  readonly challenge: bigint;
+  readonly challenge: Scalar;
   readonly groupKey: Uint8Array;
   readonly groupCommitment: Uint8Array;
 }
@@ -129,8 +128,8 @@ function computeSignatureShare<P extends FROSTPoint<P>>(
   { nonceShare, lambda, secret, challenge, groupKey, groupCommitment }: ShareInputs,
 ): Uint8Array {
   using arena = new ScalarArena(scalars);
-  const weight = Fn.mul(lambda, challenge);
-  const keyTerm = arena.mul(secret, Fn.toBytes(isNormal(groupKey) ? weight : Fn.neg(weight)));
+  const weight = Fn.toBytes(isNormal(groupKey) ? lambda : Fn.neg(lambda));
+  const keyTerm = arena.mul(secret, scalars.mul(weight, challenge));
   return isNormal(groupCommitment)
     ? scalars.add(keyTerm, nonceShare)
     : scalars.sub(keyTerm, nonceShare);
@@ -139,6 +138,7 @@ function computeSignatureShare<P extends FROSTPoint<P>>(
 /**
  * `aggregate` (§5.3): the signature is the group commitment and the sum of the shares. If it is
  * invalid, the result names the signers of the invalid shares instead (identifiable abort, §5.4).
+ * @throws BAD_MESSAGE for an invalid commitment.
  */
 export function aggregate<P extends FROSTPoint<P>>(
   suite: Frost<P>,
@@ -154,13 +154,12 @@ export function aggregate<P extends FROSTPoint<P>>(
     shares.size === participants.length && participants.every((index) => shares.has(index)),
     'every commitment must have exactly one signature share',
   );
+  const { groupCommitment } = suite.valuesOf(key, commitments, message);
   const decoded = [...shares.values()].map((share) => decodeScalar(group, share));
   if (decoded.every((share) => share !== undefined)) {
     const z = decoded.reduce((sum, share) => Fn.add(sum, share), Fn.ZERO);
-    const { groupCommitment } = suite.valuesOf(key, commitments, message);
     const signature = suite.encodeSignature(groupCommitment, Fn.toBytes(z));
-    const verify = verifyAny(suite, group.pointBytes);
-    if (verify(key.groupKey, message, signature)) return { ok: true, signature };
+    if (verifyAny(suite)(key.groupKey, message, signature)) return { ok: true, signature };
   }
   const culprits = [...shares]
     .filter(
@@ -177,7 +176,7 @@ export function aggregate<P extends FROSTPoint<P>>(
  *
  * noble-curves checks a message that is in memory, so that blame does not depend on the code in
  * {@link sign}. It cannot check a hashed message. Only `ed25519` has those, so no term is negated here.
- * @throws INTERNAL if `index` is not a signer.
+ * @throws BAD_MESSAGE for an invalid commitment; INTERNAL if `index` is not a signer.
  */
 export function verifySignatureShare<P extends FROSTPoint<P>>(
   suite: Frost<P>,
@@ -189,17 +188,18 @@ export function verifySignatureShare<P extends FROSTPoint<P>>(
 ): boolean {
   const { group } = suite;
   const { BASE, Fn } = group.Point;
+  // This also validates the commitments, for which noble-curves would not throw BAD_MESSAGE.
+  const { bindingFactors, challenge } = suite.valuesOf(key, commitments, message);
   const z = decodeScalar(group, share);
   if (z === undefined) return false;
   if (message instanceof Uint8Array) {
     return verifyWithNoble(suite, key, commitments, message, index, share);
   }
-  const { bindingFactors, challenge } = suite.valuesOf(key, commitments, message);
   const listed = commitments.find((entry) => entry.index === index);
   const verifyingShare = key.verifyingShares[index - 1];
   assert(listed !== undefined && verifyingShare !== undefined, 'index must belong to a signer');
   const commitmentShare = decodePoint(group, 'binding commitment', listed.binding)
-    .multiplyUnsafe(bindingFactorForParticipant(bindingFactors, index))
+    .multiplyUnsafe(Fn.fromBytes(bindingFactorForParticipant(bindingFactors, index)))
     .add(decodePoint(group, 'hiding commitment', listed.hiding));
   const lambda = deriveInterpolatingValue(
     group,
@@ -207,7 +207,7 @@ export function verifySignatureShare<P extends FROSTPoint<P>>(
     index,
   );
   const publicKey = decodePoint(group, 'verifying share', verifyingShare);
-  const keyTerm = publicKey.multiplyUnsafe(Fn.mul(challenge, lambda));
+  const keyTerm = publicKey.multiplyUnsafe(Fn.mul(Fn.fromBytes(challenge), lambda));
   return BASE.multiplyUnsafe(z).equals(commitmentShare.add(keyTerm));
 }
 

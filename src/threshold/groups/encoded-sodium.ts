@@ -4,6 +4,7 @@
  * @module
  */
 import sodium from 'libsodium-wrappers-sumo';
+import { equalBytes } from '../../base/bytes.ts';
 import { type NativeSodium, nativeSodium } from '../../base/native-sodium.ts';
 import { encodedGroup } from './encoded.ts';
 
@@ -24,6 +25,10 @@ function natively(write: (addon: NativeSodium, out: Uint8Array) => void): Uint8A
 /** The prime-order subgroup of edwards25519 (RFC 9591 §6.1). */
 export const encodedEd25519 = encodedGroup({
   pointBytes: POINT_BYTES,
+  identity: new Uint8Array(POINT_BYTES).with(0, 1),
+  decode: (point) =>
+    (nativeSodium().addon ?? sodium).crypto_core_ed25519_is_valid_point(point) ? point : undefined,
+  encode: (element) => element,
   base: (scalar) =>
     natively((addon, out) => addon.crypto_scalarmult_ed25519_base_noclamp(out, scalar)) ??
     sodium.crypto_scalarmult_ed25519_base_noclamp(scalar),
@@ -33,7 +38,6 @@ export const encodedEd25519 = encodedGroup({
   add: (a, b) =>
     natively((addon, out) => addon.crypto_core_ed25519_add(out, a, b)) ??
     sodium.crypto_core_ed25519_add(a, b),
-  isValid: (point) => (nativeSodium().addon ?? sodium).crypto_core_ed25519_is_valid_point(point),
 });
 
 const RISTRETTO_IDENTITY = new Uint8Array(POINT_BYTES);
@@ -41,10 +45,13 @@ const RISTRETTO_IDENTITY = new Uint8Array(POINT_BYTES);
 /** ristretto255 (RFC 9496, RFC 9591 §6.2). */
 export const encodedRistretto255 = encodedGroup({
   pointBytes: POINT_BYTES,
+  identity: RISTRETTO_IDENTITY,
+  decode: (point) =>
+    sodium.crypto_core_ristretto255_is_valid_point(point) && !equalBytes(point, RISTRETTO_IDENTITY)
+      ? point
+      : undefined,
+  encode: (element) => element,
   base: (scalar) => sodium.crypto_scalarmult_ristretto255_base(scalar),
   multiply: (scalar, point) => sodium.crypto_scalarmult_ristretto255(scalar, point),
   add: (a, b) => sodium.crypto_core_ristretto255_add(a, b),
-  isValid: (point) =>
-    sodium.crypto_core_ristretto255_is_valid_point(point) &&
-    Buffer.compare(point, RISTRETTO_IDENTITY) !== 0,
 });

@@ -3,9 +3,12 @@
  * implementations are C libraries, native or in WebAssembly. They are several times as fast as
  * JavaScript's bigint arithmetic, and they run in constant time for secret scalars, which bigint
  * arithmetic does not.
+ *
+ * A group remembers which arrays hold valid elements, by object identity, so that a point is validated
+ * once however often it is used. Never modify a point.
  * @module
  */
-import { BoundedMap } from '../../base/bounded-map.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 
 /** A prime-order group whose points and scalars are encoded as in its RFC 9591 ciphersuite. */
@@ -19,8 +22,8 @@ export interface EncodedGroup {
    */
   isElement(point: Uint8Array): boolean;
   /**
-   * Returns the sum of the points in `sum` and of all the products. Every point must be a valid
-   * element.
+   * Returns the sum of the points in `sum` and of all the products, which may be the identity.
+   * @throws unless {@link isElement} is true for every point. The error has no particular type.
    */
   combine(sum: readonly Uint8Array[], products: readonly Product[]): Uint8Array;
 }
@@ -31,44 +34,56 @@ interface Product {
   readonly scalar: Uint8Array;
 }
 
-/** The primitives that a library must provide. */
+/**
+ * The primitives that a library must provide. They compute on *elements*: points in the form that is
+ * fastest for the library.
+ */
 export interface Operations {
-  /** Length of an encoded element. */
+  /** Length of an encoded point. */
   readonly pointBytes: number;
+  /** The identity, both encoded and as an element. */
+  readonly identity: Uint8Array;
+  /** Returns undefined unless `isElement` should be true. The input has the correct length. */
+  readonly decode: (point: Uint8Array) => Uint8Array | undefined;
+  readonly encode: (element: Uint8Array) => Uint8Array;
   readonly base: (scalar: Uint8Array) => Uint8Array;
-  readonly multiply: (scalar: Uint8Array, point: Uint8Array) => Uint8Array;
-  /** Must also accept the identity, in the library's own encoding. */
+  /** Also accepts an encoded point of the correct length, and throws if `decode` would reject it. */
+  readonly multiply: (scalar: Uint8Array, element: Uint8Array) => Uint8Array;
+  /** Must also accept the identity. */
   readonly add: (a: Uint8Array, b: Uint8Array) => Uint8Array;
-  /** Called only with input of the correct length. */
-  readonly isValid: (point: Uint8Array) => boolean;
 }
 
-/** Size of the cache of valid elements. Each commitment is checked several times. */
-const CACHED_ELEMENTS = 2_048;
-
 export function encodedGroup(operations: Operations): EncodedGroup {
-  const { pointBytes, base, multiply, add, isValid } = operations;
-  const known = new BoundedMap<string, true>(CACHED_ELEMENTS);
-  const cacheKey = (point: Uint8Array): string => Buffer.from(point).toString('latin1');
+  const { pointBytes, identity, decode, encode, base, multiply, add } = operations;
+  const elements = new WeakMap<Uint8Array, Uint8Array>();
+  const elementOf = (point: Uint8Array): Uint8Array | undefined => {
+    const element =
+      elements.get(point) ?? (point.length === pointBytes ? decode(point) : undefined);
+    if (element !== undefined) elements.set(point, element);
+    return element;
+  };
+  const pointOf = (element: Uint8Array): Uint8Array => {
+    if (equalBytes(element, identity)) return element;
+    const point = encode(element);
+    elements.set(point, element);
+    return point;
+  };
   return {
-    multiplyBase(scalar) {
-      const point = base(scalar);
-      known.set(cacheKey(point), true);
-      return point;
-    },
-    isElement(point) {
-      if (point.length !== pointBytes) return false;
-      const name = cacheKey(point);
-      if (known.get(name) === true) return true;
-      if (!isValid(point)) return false;
-      known.set(name, true);
-      return true;
-    },
+    multiplyBase: (scalar) => pointOf(base(scalar)),
+    isElement: (point) => elementOf(point) !== undefined,
     combine(sum, products) {
-      const all = [...sum, ...products.map(({ point, scalar }) => multiply(scalar, point))];
-      const [first, ...rest] = all;
-      assert(first !== undefined, 'sum must have at least one term');
-      return rest.reduce(add, first);
+      const terms = sum.map((point) => {
+        const element = elementOf(point);
+        assert(element !== undefined, 'point must be a valid element');
+        return element;
+      });
+      for (const { point, scalar } of products) {
+        // The multiplication validates the point, so a separate check would do that work twice.
+        assert(point.length === pointBytes, 'point must be a valid element');
+        terms.push(multiply(scalar, elements.get(point) ?? point));
+      }
+      assert(terms.length > 0, 'sum must have at least one term');
+      return pointOf(terms.reduce((total, term) => add(total, term)));
     },
   };
 }

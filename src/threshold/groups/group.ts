@@ -2,16 +2,14 @@
  * Group operations that the noble-curves library does not export: validating points and scalars
  * from other parties, evaluating Feldman commitments, and verifying proofs of knowledge.
  *
- * The functions use BigInts and run in variable time, so signing must never pass them a secret.
- * They are tested against the vectors of RFC 9591 and the Zcash Foundation.
+ * Apart from the hash functions, they use BigInts and run in variable time, so signing must never pass
+ * them a secret. They are tested against the vectors of RFC 9591 and the Zcash Foundation.
  * @module
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
 import type { FROSTPoint, FROSTPointConstructor } from '@noble/curves/abstract/frost.js';
-import { expand_message_xmd } from '@noble/curves/abstract/hash-to-curve.js';
-import { sha256 } from '@noble/hashes/sha2.js';
-import { equalBytes, toHex } from '../../base/bytes.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { DkgRound1 } from '../types.ts';
 import type { EncodedGroup } from './encoded.ts';
@@ -45,24 +43,42 @@ export interface Group<P extends FROSTPoint<P>> {
   isNormal(element: Uint8Array): boolean;
 }
 
+/** Hashes the concatenation of parts that may be secret, and wipes its copy of them. */
+function hashJoined(algorithm: 'sha256' | 'sha512', ...parts: readonly Uint8Array[]): Uint8Array {
+  const joined = Buffer.concat(parts);
+  const digest = hash(algorithm, joined, 'buffer');
+  joined.fill(0);
+  return digest;
+}
+
 /** `wideHash` for the 25519 groups (RFC 9591 §6.1 and §6.2). */
 export const taggedSha512 = (tag: string, bytes: Uint8Array): Uint8Array =>
-  createHash('sha512').update(tag).update(bytes).digest();
+  hashJoined('sha512', Buffer.from(tag), bytes);
 
-/** `wideHash` for P-256 and secp256k1 (RFC 9591 §6.4 and §6.5, RFC 9380 §5.3.1). */
-export const expandSha256 = (tag: string, bytes: Uint8Array): Uint8Array =>
-  expand_message_xmd(bytes, tag, 48, sha256);
+const EXPANDED_BYTES = 48;
+const Z_PAD = new Uint8Array(64);
+
+/**
+ * `wideHash` for P-256 and secp256k1 (RFC 9591 §6.4 and §6.5): `expand_message_xmd` of RFC 9380 §5.3.1,
+ * with its names, for two blocks of SHA-256.
+ */
+export function expandSha256(tag: string, bytes: Uint8Array): Uint8Array {
+  const dstPrime = Buffer.concat([Buffer.from(tag), Uint8Array.of(Buffer.byteLength(tag))]);
+  const b0 = hashJoined('sha256', Z_PAD, bytes, Uint8Array.of(0, EXPANDED_BYTES, 0), dstPrime);
+  const b1 = hashJoined('sha256', b0, Uint8Array.of(1), dstPrime);
+  const mixed = b0.map((byte, k) => byte ^ (b1[k] ?? 0));
+  const b2 = hashJoined('sha256', mixed, Uint8Array.of(2), dstPrime);
+  const expanded = Buffer.concat([b1, b2], EXPANDED_BYTES);
+  for (const block of [b0, b1, mixed, b2]) block.fill(0);
+  return expanded;
+}
 
 /** Hashes public bytes to a scalar. */
-export function hashToScalar<P extends FROSTPoint<P>>(
+export const hashToScalar = <P extends FROSTPoint<P>>(
   group: Group<P>,
   tag: string,
   bytes: Uint8Array,
-): bigint {
-  const { Fn } = group.Point;
-  const wide = group.wideHash(tag, bytes);
-  return Fn.create(BigInt(`0x${toHex(Fn.isLE ? wide.reverse() : wide)}`));
-}
+): Scalar => group.scalars.reduce(group.wideHash(tag, bytes));
 
 const bad = (message: string, cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, cause === undefined ? {} : { cause });
@@ -194,6 +210,7 @@ export function checkRound1<P extends FROSTPoint<P>>(
     `${group.context}dkg`,
     Buffer.concat([Point.Fn.toBytes(BigInt(index)), first.toBytes(), nonce.toBytes()]),
   );
-  const expected = Point.BASE.multiplyUnsafe(response).subtract(first.multiplyUnsafe(challenge));
+  const keyTerm = first.multiplyUnsafe(Point.Fn.fromBytes(challenge));
+  const expected = Point.BASE.multiplyUnsafe(response).subtract(keyTerm);
   if (!expected.equals(nonce)) throw bad(`DKG proof from participant ${index} is invalid`);
 }

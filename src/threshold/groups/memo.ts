@@ -1,12 +1,9 @@
 /**
- * Memoizes point decoding and signature verification. The noble-curves library would repeat these
- * checks each time it sees the same bytes, and they dominate the cost of a signature share.
- *
- * Only successful checks are cached. Never pass secrets to these functions.
+ * Memoizes the decoding of points by the noble-curves library, which would repeat its checks each time
+ * it sees the same bytes. Never pass it a secret.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
-import { taggedHashHex } from '../../base/bytes.ts';
 
 /** The point methods whose results are cached. */
 export interface MemoPoint {
@@ -16,9 +13,6 @@ export interface MemoPoint {
 
 /** Capacity of the point cache. Enough for a few dozen keys and all active sessions. */
 const MEMO_POINTS = 2_048;
-
-/** Capacity of the signature cache. More than the number of signatures in progress at any time. */
-const MEMO_SIGNATURES = 256;
 
 /**
  * Wraps `decode` with an LRU cache. The returned points behave like the library's own, except that
@@ -57,21 +51,4 @@ function withCachedResults<P extends MemoPoint>(point: P, torsionFree: boolean):
       value: (compressed = true) => (compressed ? new Uint8Array(encoded) : long()),
     },
   });
-}
-
-/**
- * Wraps `verify` with a cache of valid signatures. The aggregating host verifies each signature
- * twice: after aggregation, and again when it checks the record in which it stores the signature.
- */
-export function memoiseVerify(
-  verify: (groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array) => boolean,
-): typeof verify {
-  const valid = new BoundedMap<string, true>(MEMO_SIGNATURES);
-  return (groupKey, message, signature) => {
-    const name = taggedHashHex('bzzz/verified/1', groupKey, message, signature);
-    if (valid.get(name) === true) return true;
-    const isValid = verify(groupKey, message, signature);
-    if (isValid) valid.set(name, true);
-    return isValid;
-  };
 }

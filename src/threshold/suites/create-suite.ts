@@ -10,7 +10,6 @@ import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
 import type { Ciphersuite } from '../frost/ciphersuite.ts';
 import { verifyAny } from '../frost/hashed.ts';
 import { signing } from '../frost/signing.ts';
-import { memoiseVerify } from '../groups/memo.ts';
 import { keyGeneration } from '../sharing/dkg.ts';
 import { interpolating } from '../sharing/interpolating.ts';
 import { repairing } from '../sharing/repairing.ts';
@@ -18,9 +17,8 @@ import { resharing } from '../sharing/resharing.ts';
 import { shareProofs } from '../sharing/share-proof.ts';
 import type { FrostSuite, Sharing } from '../types.ts';
 
-export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): FrostSuite {
-  const parts = { ...given, verify: memoiseVerify(given.verify) };
-  const { name, group, publicKeyBytes } = parts;
+export function createSuite<P extends FROSTPoint<P>>(parts: Ciphersuite<P>): FrostSuite {
+  const { name, group, publicKeyBytes, verifyFaster = parts.verify } = parts;
   return {
     use: 'frost',
     name,
@@ -31,7 +29,7 @@ export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): Fro
     ...resharing(parts),
     ...repairing(parts),
     ...interpolating(parts),
-    verify: verifyAny(parts, group.pointBytes),
+    verify: verifyAny({ ...parts, verify: verifyFaster }),
     publicKeyBytes,
   };
 }

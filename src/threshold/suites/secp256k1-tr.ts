@@ -7,9 +7,9 @@
  * gets its own tweak (derivation/schemes.ts).
  * @module
  */
-import { createHash } from 'node:crypto';
 import type { WeierstrassPoint } from '@noble/curves/abstract/weierstrass.js';
 import { schnorr, schnorr_FROST, secp256k1 } from '@noble/curves/secp256k1.js';
+import { sha256 } from '../../base/bytes.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { encodedSecp256k1, verifyBip340 } from '../groups/encoded-secp256k1.ts';
 import { decodePoint, expandSha256, type Group } from '../groups/group.ts';
@@ -41,7 +41,7 @@ const group: Group<KoblitzPoint> = {
   context: 'FROST-secp256k1-SHA256-TR-v1',
   Point,
   pointBytes: 33,
-  hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
+  hash: sha256,
   wideHash: expandSha256,
   scalars: limbField(Point.Fn.ORDER),
   multiplyBase: encodedSecp256k1.multiplyBase,
@@ -50,7 +50,7 @@ const group: Group<KoblitzPoint> = {
   decodeProofPoint: (bytes) =>
     decodePoint(group, 'DKG proof', new Uint8Array(Buffer.concat([Uint8Array.of(2), bytes]))),
   encoded: encodedSecp256k1,
-  normalise: (groupKey) => Uint8Array.of(2, ...groupKey.subarray(1)),
+  normalise: (groupKey) => groupKey.with(0, 2),
   // Prefix 2 means even y (SEC 1 v2 §2.3.3).
   isNormal: (element) => element[0] === 2,
 };
@@ -92,11 +92,8 @@ export const secp256k1TrSuite: FrostSuite = createSuite<KoblitzPoint>({
   frost: schnorr_FROST,
   // The BIP 340 challenge is the tagged hash of x(R), x(P) and the message.
   computeChallenge(nonce, groupKey, message) {
-    const parts = [nonce.subarray(1), groupKey.subarray(1), message].map(
-      (one) => new Uint8Array(one),
-    );
-    const digest = schnorr.utils.taggedHash('BIP0340/challenge', ...parts);
-    return Point.Fn.create(BigInt(`0x${Buffer.from(digest).toString('hex')}`));
+    const parts = [nonce.subarray(1), groupKey.subarray(1), message];
+    return group.scalars.reduce(schnorr.utils.taggedHash('BIP0340/challenge', ...parts));
   },
   adjustOutcome: tapTweak,
   encodeSignature: (nonce, response) =>

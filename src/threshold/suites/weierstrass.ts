@@ -4,11 +4,11 @@
  * OpenSSL supports only ECDSA on these curves.
  * @module
  */
-import { createHash } from 'node:crypto';
 import type { FROST } from '@noble/curves/abstract/frost.js';
 import type { WeierstrassPoint, WeierstrassPointCons } from '@noble/curves/abstract/weierstrass.js';
 import { p256, p256_FROST } from '@noble/curves/nist.js';
 import { secp256k1, secp256k1_FROST } from '@noble/curves/secp256k1.js';
+import { sha256 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { computeChallenge } from '../frost/helpers.ts';
 import type { EncodedGroup } from '../groups/encoded.ts';
@@ -54,7 +54,7 @@ function groupOf({ context, Point: Curve, multiplyBase, encoded }: Parts): Group
     context,
     Point: withMemoisedDecoding(Curve),
     pointBytes: POINT_BYTES,
-    hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
+    hash: sha256,
     wideHash: expandSha256,
     scalars: limbField(Curve.Fn.ORDER),
     multiplyBase,

@@ -46,6 +46,7 @@ describe.each([
     );
     const nothing = encoded.combine([multiple(5n), multiple(Fn.ORDER - 5n)], []);
     expect(nothing).toEqual(identity);
+    expect(encoded.isElement(nothing)).toBe(false);
     const backAgain = [multiple(5n), multiple(Fn.ORDER - 5n), multiple(3n)];
     expect(encoded.combine(backAgain, [])).toEqual(multiple(3n));
   });
@@ -57,6 +58,8 @@ describe.each([
     const full = new Uint8Array(point.length).fill(255);
     for (const other of [identity, point.subarray(1), full, full.with(0, 2), full.with(0, 4)]) {
       expect(encoded.isElement(other)).toBe(false);
+      expect(() => encoded.combine([point, other], [])).toThrow();
+      expect(() => encoded.combine([point], [{ point: other, scalar: Fn.toBytes(3n) }])).toThrow();
       expect(encoded.isElement(other)).toBe(false);
     }
   });
@@ -78,7 +81,8 @@ describe('BIP 340 signatures', () => {
   const publicKey = schnorr.getPublicKey(secret);
 
   it('verify as in noble-curves for messages of any length', async () => {
-    const message = fc.uint8Array({ maxLength: 100 });
+    const digest = fc.uint8Array({ minLength: 32, maxLength: 32 });
+    const message = fc.oneof(digest, fc.uint8Array({ maxLength: 100 }));
     await fc.assert(
       fc.property(message, fc.nat(63), fc.nat(7), (text, byte, bit) => {
         const signature = schnorr.sign(text, secret);
@@ -92,22 +96,25 @@ describe('BIP 340 signatures', () => {
     );
   });
 
-  it('are rejected without an exception if they are malformed', () => {
-    const text = Uint8Array.of(1);
-    const signature = schnorr.sign(text, secret);
-    const [r, s] = [signature.subarray(0, 32), signature.subarray(32)];
-    const zero = new Uint8Array(32);
-    const over = Fn.toBytes(Fn.ORDER - 1n).with(31, 0x41);
-    for (const z of [zero, over, new Uint8Array(32).fill(255), s.subarray(1)]) {
-      expect(verifyBip340(publicKey, text, new Uint8Array([...r, ...z]))).toBe(false);
-    }
-    expect(verifyBip340(zero, text, signature)).toBe(false);
-    expect(verifyBip340(publicKey.subarray(1), text, signature)).toBe(false);
-  });
+  it.each([1, 32])(
+    'are rejected without an exception if they are malformed (%i bytes)',
+    (length) => {
+      const text = new Uint8Array(length);
+      const signature = schnorr.sign(text, secret);
+      const [r, s] = [signature.subarray(0, 32), signature.subarray(32)];
+      const zero = new Uint8Array(32);
+      const over = Fn.toBytes(Fn.ORDER - 1n).with(31, 0x41);
+      for (const z of [zero, over, new Uint8Array(32).fill(255), s.subarray(1)]) {
+        expect(verifyBip340(publicKey, text, new Uint8Array([...r, ...z]))).toBe(false);
+      }
+      expect(verifyBip340(zero, text, signature)).toBe(false);
+      expect(verifyBip340(publicKey.subarray(1), text, signature)).toBe(false);
+    },
+  );
 
-  it('are rejected if the nonce point has an odd y', () => {
+  it.each([1, 32])('are rejected if the nonce point has an odd y (%i bytes)', (length) => {
     // With z = e d, R would be the identity. Also try -R, which has the same x as R.
-    const text = Uint8Array.of(2);
+    const text = new Uint8Array(length);
     const signature = schnorr.sign(text, secret);
     const challenge = (x: Uint8Array): bigint =>
       Fn.create(

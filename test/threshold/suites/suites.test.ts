@@ -125,6 +125,7 @@ function badPoints(suite: FrostSuite): ReadonlyMap<string, Uint8Array> {
       ['no square', fromHex('26948d35ca62e643e26a83177332e6b6afeb9d08e4268b650f1f5bbd8d81d371')!],
       ['negative xy', fromHex('3eb858e78f5a7254d8c9731174a94f76755fd3941c0ac93735c07ba14579630e')!],
       ['y = 0', scalar(suite, p - 1n)],
+      ['top bit set', ristretto255.Point.BASE.toBytes().map((b, k) => (k === 31 ? b | 128 : b))],
       ['short', new Uint8Array(31)],
       ['empty', new Uint8Array()],
       ['long', new Uint8Array(33)],
@@ -282,6 +283,42 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       }
     });
 
+    it("validates another signer's commitment in every function that uses it", () => {
+      const { list, parts } = sign(suite, made, [1, 2, 3], message);
+      for (const [what, point] of badPoints(suite)) {
+        for (const change of [{ hiding: point }, { binding: point }]) {
+          const { nonces, commitment } = suite.commit(shares[0]!, systemRandom);
+          const bad = [commitment, list[1]!, { ...list[2]!, ...change }];
+          const uses = [
+            () => suite.sign(key, shares[0]!, nonces, bad, message),
+            () => suite.aggregate(key, bad, message, parts),
+            () => suite.verifySignatureShare(key, bad, message, 2, parts.get(2)!),
+            () => suite.verifySignatureShare(key, bad, message, 3, new Uint8Array()),
+            ...(suite.streaming ? [() => suite.streaming!.groupCommitment(key, bad, message)] : []),
+          ];
+          expect(uses.map(codeOf), what).toEqual(uses.map(() => 'BAD_MESSAGE'));
+          expect(uses[0]).toThrow(/used/);
+        }
+      }
+    });
+
+    it('does not reuse the values of a list of commitments for another message', () => {
+      const signers = shares
+        .slice(0, 3)
+        .map((share) => ({ share, ...suite.commit(share, systemRandom) }));
+      const list = signers.map(({ commitment }) => commitment);
+      expect(
+        suite.verifySignatureShare(key, list, utf8Bytes('another'), 1, scalar(suite, 1n)),
+      ).toBe(false);
+      const parts = new Map(
+        signers.map(({ share, nonces }) => [
+          share.index,
+          suite.sign(key, share, nonces, list, message),
+        ]),
+      );
+      expect(suite.aggregate(key, list, message, parts).ok).toBe(true);
+    });
+
     it('rejects a round 1 message with a wrong index, threshold or proof', () => {
       const good = round1(2);
       const check = (i: number, t: number, r: DkgRound1): string =>
@@ -341,7 +378,13 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       const result = suite.aggregate(key, list, message, parts);
       if (!result.ok) throw new Error('no signature');
       const { signature } = result;
-      for (const bad of [new Uint8Array(), signature.slice(1), new Uint8Array(64).fill(255)]) {
+      const long = Uint8Array.of(...signature, 0);
+      for (const bad of [
+        new Uint8Array(),
+        signature.slice(1),
+        long,
+        new Uint8Array(64).fill(255),
+      ]) {
         expect(suite.verify(key.groupKey, message, bad)).toBe(false);
       }
       for (const point of badPoints(suite).values()) {
