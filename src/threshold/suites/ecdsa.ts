@@ -35,7 +35,8 @@ function keyObject(suite: EcdsaSuiteName, publicKey: Uint8Array): KeyObject {
 /**
  * Verifies a raw signature as the holders must produce it: s is in the lower half of its range, and
  * a secp256k1 signature has the recovery id that yields `publicKey`. OpenSSL verifies where the hash
- * is SHA-256. It accepts no bare digest, so noble-curves verifies the other cases.
+ * is SHA-256. It accepts no bare digest, so in the other cases noble-curves verifies on P-256, and the
+ * recovery suffices on secp256k1: a signature is valid for the key that it yields (SEC 1 v2 §4.1.6).
  * @param publicKey a valid compressed point, already derived if the request has a path.
  * @returns false for a malformed signature or digest.
  */
@@ -54,19 +55,17 @@ export function verifyEcdsa(
   if (r === 0n || r >= ORDER || s === 0n || s > ORDER / 2n) return false;
   const compact = signature.slice(0, 64);
   const digest = messageDigest(hash, message);
-  const isValid =
-    hash === 'sha256'
-      ? verify(
-          hash,
-          message,
-          { key: keyObject(suite, publicKey), dsaEncoding: 'ieee-p1363' },
-          compact,
-        )
-      : curve.verify(compact, digest, publicKey, { prehash: false });
-  if (!isValid || recovery === undefined) return isValid;
+  if (hash === 'sha256') {
+    const key = { key: keyObject(suite, publicKey), dsaEncoding: 'ieee-p1363' } as const;
+    if (!verify(hash, message, key, compact)) return false;
+  }
+  if (recovery === undefined)
+    return hash === 'sha256' || curve.verify(compact, digest, publicKey, { prehash: false });
   // Ids 2 and 3 mean that x(R) exceeds the group order, which has a probability below 2^-127.
   // Ethereum cannot express them.
   if (recovery !== 0 && recovery !== 1) return false;
+  // The library throws if r is the x-coordinate of no point.
+  if (!libsecp256k1().isXOnlyPoint(compact.subarray(0, 32))) return false;
   const recovered = libsecp256k1().recover(digest, compact, recovery, true);
   return recovered !== null && equalBytes(recovered, publicKey);
 }

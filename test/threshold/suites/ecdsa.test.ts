@@ -44,7 +44,15 @@ describe.each([
     expect(accepts({}, new Uint8Array(32))).toBe(false);
     expect(accepts({}, message.subarray(1))).toBe(false);
     expect(accepts({ s: ORDER - good.s, recovery: good.recovery ^ 1 })).toBe(false);
-    for (const change of [{ r: 0n }, { s: 0n }, { r: ORDER }, { r: good.r + 1n }])
+    // No point on secp256k1 has the x-coordinate 5.
+    for (const change of [
+      { r: 0n },
+      { s: 0n },
+      { r: ORDER },
+      { r: good.r + 1n },
+      { r: 5n },
+      { s: 1n },
+    ])
       expect(accepts(change)).toBe(false);
     for (const recovery of [good.recovery ^ 1, 2, 27])
       expect(accepts({ recovery })).toBe(suite === 'ecdsa-p256');
