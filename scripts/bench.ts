@@ -30,6 +30,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     'failover-at-rest': { summary: 'Leader failover in an idle cluster' },
     'false-refusals': { summary: 'How often harmless raw messages are refused' },
     'faulty-member': { summary: 'Signing rate while one member misuses every protocol' },
+    'file-load': { summary: 'Consistent against stale reads, and ten minutes of writes' },
     fleet: { summary: 'Costs after 20,000 and 200,000 writes of heartbeats, against etcd' },
     growth: { summary: 'Signing and key generation with up to ten holders' },
     idle: { summary: 'Checks that an idle cluster holds no election' },

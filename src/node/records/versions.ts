@@ -144,6 +144,7 @@ export function createVersions(deps: VersionNetworkDeps) {
     clusterId,
     direct,
     peerSpace,
+    nextTurn,
     speed: deps.speed,
     roundTrip,
     clock,

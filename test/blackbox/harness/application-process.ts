@@ -1,6 +1,6 @@
 /** The process of an `Application`. Its arguments are the library's file and a login file. */
 import assert from 'node:assert/strict';
-import { randomUUID } from 'node:crypto';
+import { randomInt, randomUUID } from 'node:crypto';
 import { subscribe } from 'node:diagnostics_channel';
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -42,12 +42,23 @@ const client: Client = connect({
 
 /** The address of the latest write that a quorum has acknowledged. */
 let latest = '';
+/** A ring of the latest addresses. */
+const recent: string[] = [];
+const RECENT_FILES = 1_000;
+let written = 0;
 
 async function put(options: object): Promise<string> {
   const address = `ucxl://shared:files@bzzz:root/app/${randomUUID()}`;
   await client.put(address, CONTENT, options);
+  recent[written++ % RECENT_FILES] = address;
   return address;
 }
+
+async function read(address: string, options: object): Promise<void> {
+  assert.equal((await client.get(address, options)).text(), CONTENT);
+}
+
+const anyRecent = (): string => recent[randomInt(recent.length)]!;
 
 const ciphertext = await client.encrypt('app-box', CONTENT, SETUP);
 
@@ -62,10 +73,9 @@ const PERFORM: Readonly<Record<Call, (options: object) => Promise<unknown>>> = {
     latest = await put({ ...options, ack: 'quorum' });
   },
   'put-conditional': (options) => put({ ...options, ifVersion: 0 }),
-  async 'get-consistent'(options) {
-    const file = await client.get(latest, { ...options, consistent: true });
-    assert.equal(file.text(), CONTENT);
-  },
+  'get-consistent': (options) => read(latest, { ...options, consistent: true }),
+  read: (options) => read(anyRecent(), { ...options, consistent: true }),
+  'read-stale': (options) => read(anyRecent(), { ...options, consistent: false }),
 };
 
 async function run({ calls, pace, timeoutMs, abortMs }: Load): Promise<LoadResult> {

@@ -14,7 +14,8 @@ export const CALLS = [
   'get-consistent',
 ] as const;
 
-export type Call = (typeof CALLS)[number];
+/** `read` and `read-stale` choose one of the application's latest 1,000 files, for benchmarks. */
+export type Call = (typeof CALLS)[number] | 'read' | 'read-stale';
 
 export interface Load {
   /** The calls take turns. */

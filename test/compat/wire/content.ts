@@ -142,6 +142,16 @@ export const topics: Record<string, Samples> = {
       wire.encodeListRequest,
       wire.decodeListRequest,
     ),
+    'request for several addresses': sample<wire.ListRequest>(
+      { bytes: [], after: null, addresses: [at, `${at}-2`] },
+      wire.encodeListRequest,
+      wire.decodeListRequest,
+    ),
+    'response for several addresses': sample<wire.ListResponse>(
+      { sums: new Map(), ids: [], heads: [[id], null], status: syncStatus },
+      wire.encodeListResponse,
+      wire.decodeListResponse,
+    ),
     'request for copies': sample<wire.ListRequest>(
       { bytes: [], after: null, at, copies: true },
       wire.encodeListRequest,

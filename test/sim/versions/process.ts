@@ -143,6 +143,7 @@ export class Process implements DiskUser {
       mustAbstain: () => false,
       onRollback: () => {},
       verifyAhead: nextTurn,
+      nextTurn,
       roster: () => [{ voters, members: voters.filter((id) => host.knows(id)) }],
       // The roster never changes here. test/ucxl/versions/member-changes.test.ts covers that.
       syncState: await SyncState.open(memoryKeyValue(), 0),

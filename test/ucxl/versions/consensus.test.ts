@@ -15,6 +15,7 @@ import {
   proposalFor,
 } from '../../../src/ucxl/versions/conditional/ballots.ts';
 import { hashOfVoters } from '../../../src/ucxl/versions/conditional/reservation-voter.ts';
+import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
 import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
 import * as wire from '../../../src/ucxl/versions/sync/wire.ts';
 import { storeWithPowerCut } from '../../sim/disk.ts';
@@ -293,6 +294,75 @@ it('A12: a consistent read needs the voters, who may have acknowledged a conditi
   isolate(a);
   await d.exchange.catchUp.forRead(PAGE);
   expect(d.store.end).toBe(1);
+});
+
+describe('concurrent consistent reads', () => {
+  const named = (count: number, padding = 0): string[] =>
+    Array.from({ length: count }, (_, n) => `${PAGE}/${'long/'.repeat(padding)}${n}`);
+
+  /** `reader` has missed a write to each address, and can reach only `peer`. */
+  async function startBehind(addresses: readonly string[]) {
+    const { lan, a, b: peer, c: reader, isolate } = await start();
+    isolate(reader);
+    await Promise.all(addresses.map((at) => putText(a, at, { at, require: 'quorum' })));
+    isolate(a);
+    const requests: wire.ListRequest[] = [];
+    lan.override(peer, TOPICS.ids, (honest) => (from, body) => {
+      requests.push(wire.decodeListRequest(body));
+      return honest(from, body);
+    });
+    const read = async (at: string): Promise<number | undefined> => {
+      await reader.exchange.catchUp.forRead(at);
+      return (await reader.store.latest(parseSeries(at)))?.seq;
+    };
+    return { lan, a, peer, reader, requests, read };
+  }
+
+  it.each([
+    ['short addresses', named(128), 2],
+    ['long addresses', named(9, 190), 3],
+    ['one address', Array<string>(128).fill(PAGE), 1],
+  ])('of %s share their requests', async (_, addresses, count) => {
+    const { requests, read } = await startBehind([...new Set(addresses)]);
+    expect(await Promise.all(addresses.map(read))).toEqual(addresses.map(() => 1));
+    expect(requests).toHaveLength(count);
+  });
+
+  it('A12: do not share a request that was sent before they began', async () => {
+    const { lan, a, peer, reader, read } = await startBehind([PAGE]);
+    const [answered, delivered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    lan.override(peer, TOPICS.ids, (honest) => async (from, body) => {
+      const response = await honest(from, body);
+      if (from !== idOf(reader)) return response;
+      answered.resolve();
+      await delivered.promise;
+      return response;
+    });
+    const earlier = read(PAGE);
+    await answered.promise;
+    lan.cut = (from, to) => ![from, to].includes(idOf(peer));
+    await putText(a, 'two', { require: 'quorum' });
+    const later = read(PAGE);
+    delivered.resolve();
+    expect(await later).toBe(2);
+    await earlier;
+  });
+
+  it('ask for each address if the peer does not know shared requests', async () => {
+    const { lan, peer, read } = await startBehind(named(3));
+    lan.override(peer, TOPICS.ids, (honest) => (from, body) => {
+      const { addresses: _, ...known } = wire.decodeListRequest(body);
+      return honest(from, wire.encodeListRequest(known));
+    });
+    expect(await Promise.all(named(3).map(read))).toEqual([1, 1, 1]);
+  });
+
+  it('do not fail because of an address that is corrupt on the peer', async () => {
+    const { peer, read } = await startBehind(named(3));
+    await peer.kv.put(rowKeys.address(parseSeries(`${PAGE}/0`)), utf8Bytes('garbage'));
+    const results = named(3).map((at) => read(at).catch(({ code }: BzzzError) => code));
+    expect(await Promise.all(results)).toEqual(['NO_QUORUM', 1, 1]);
+  });
 });
 
 describe.each([3, 4, 5])('with %i hosts', (count) => {

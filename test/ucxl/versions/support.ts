@@ -199,6 +199,7 @@ export class TestLan {
       mustAbstain,
       isObserver: (peer) => this.observers.has(peer),
       verifyAhead: verifyVersions,
+      nextTurn,
       direct: {
         handle: (topic, handler) => void this.#handlers.set(`${self}/${topic}`, handler),
         connected: () => others().filter((peer) => !this.cut(self, peer)),

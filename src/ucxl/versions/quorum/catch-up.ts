@@ -36,13 +36,20 @@ import type { Arrival, PullReplicatorDeps } from '../sync/pull-replicator.ts';
 import type { ReceiveBuffer } from '../sync/receive-buffers.ts';
 import { syncDisabled, VersionSyncClient } from '../sync/sync-client.ts';
 import { MAX_WANTS } from '../sync/wire.ts';
-import { hasAll, QuorumReader, type ReadResult, type ReadScope } from './quorum-read.ts';
+import {
+  hasAll,
+  QuorumReader,
+  type QuorumReaderDeps,
+  type ReadResult,
+  type ReadScope,
+} from './quorum-read.ts';
 import { QuorumWrite, type QuorumWriteDeps } from './quorum-write.ts';
 
 export interface CatchUpDeps
   extends Omit<PullReplicatorDeps, 'fetcher' | 'rules'>,
     Omit<QuorumWriteDeps, 'direct'> {
   readonly isLearner: () => boolean;
+  readonly nextTurn: QuorumReaderDeps['nextTurn'];
   /** Without it, members that refuse a write-back count as offline. */
   readonly peerSpace?: Pick<PeerSpace, 'recheck'> | undefined;
   readonly contents: Pick<ContentStore, 'get'>;

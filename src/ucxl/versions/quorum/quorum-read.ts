@@ -8,6 +8,8 @@
  *
  * Requests are hedged. A read asks only the peers that completed the previous one, and turns to
  * the others if one of those fails, or takes several times as long as recent reads did.
+ * Concurrent reads share their requests (head-requests.ts), but each counts its own quorum, so an
+ * address whose versions are missing delays no other.
  * @module
  */
 import type { PeerId, VersionId } from '../../../base/brands.ts';
@@ -23,16 +25,12 @@ import {
 } from '../../../roster/quorums.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { SyncDeps } from '../sync/sync-client.ts';
-import {
-  decodeListResponse,
-  encodeListRequest,
-  type ListResponse,
-  MAX_COPIES,
-  MAX_HEADS,
-  TOPICS,
-} from '../sync/wire.ts';
+import type { WithStatus } from '../sync/wire.ts';
+import { HeadRequests, type HeadRequestsDeps, type Heads } from './head-requests.ts';
 
-export interface QuorumReaderDeps extends Pick<SyncDeps, 'clock' | 'log' | 'direct' | 'speed'> {
+export interface QuorumReaderDeps
+  extends Pick<SyncDeps, 'clock' | 'log' | 'direct' | 'speed'>,
+    Pick<HeadRequestsDeps, 'nextTurn'> {
   readonly self: PeerId;
   readonly store: Pick<VersionStore, 'has'>;
   readonly roster: () => Configurations;
@@ -93,12 +91,14 @@ const OPTIONAL_VOTERS_MS = 1_000;
 
 export class QuorumReader {
   readonly #deps: QuorumReaderDeps;
+  readonly #requests: HeadRequests;
   /** The hosts that completed the last read. */
   #fastest: ReadonlySet<PeerId> = new Set();
   #averageMs = 0;
 
   constructor(deps: QuorumReaderDeps) {
     this.#deps = deps;
+    this.#requests = new HeadRequests(deps);
   }
 
   /** Resolves when both majorities have responded, when no more peers can, or after 5 s. */
@@ -123,7 +123,7 @@ export class QuorumReader {
    * Asks peers until both majorities have responded, no more peers can, or 5 s have passed.
    * @param fetch resolves to undefined if the peer does not count. It must not reject.
    */
-  async gather<R extends Pick<ListResponse, 'status'>>(
+  async gather<R extends WithStatus>(
     fetch: (peer: PeerId) => Promise<R | undefined>,
     votersWaitMs: number = TIMEOUT_MS,
   ): Promise<Gathered<R>> {
@@ -196,17 +196,14 @@ export class QuorumReader {
     at: string,
     scope: ReadScope,
     spaceErrors: BzzzError[],
-  ): Promise<ListResponse | undefined> {
-    const { direct, backfill, log } = this.#deps;
+  ): Promise<Heads | undefined> {
+    const { store, backfill, log } = this.#deps;
     try {
-      const copies = scope === 'history';
-      const body = encodeListRequest({ bytes: [], after: null, at, ...(copies && { copies }) });
-      const response = decodeListResponse(await direct.request(peer, TOPICS.ids, body, TIMEOUT_MS));
-      const ids = response.ids.slice(0, MAX_HEADS + (copies ? MAX_COPIES : 0));
-      if (await hasAll(this.#deps.store, ids)) return { ...response, ids };
-      const spaceError = await backfill(peer, ids, TIMEOUT_MS);
+      const heads = await this.#requests[scope === 'history' ? 'withCopies' : 'latest'](peer, at);
+      if (await hasAll(store, heads.ids)) return heads;
+      const spaceError = await backfill(peer, heads.ids, TIMEOUT_MS);
       if (spaceError !== undefined) spaceErrors.push(spaceError);
-      return (await hasAll(this.#deps.store, ids)) ? { ...response, ids } : undefined;
+      return (await hasAll(store, heads.ids)) ? heads : undefined;
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to query host for its versions');
       return undefined;

@@ -787,6 +787,13 @@ export class VersionStore {
     return newest;
   }
 
+  /** Like `topHeads`. Unless the address has a conflict, this reads only the index. */
+  async headIds(at: string, limit: number): Promise<readonly VersionId[]> {
+    const head = await this.latest(parseSeries(at));
+    if (head === undefined) return [];
+    return head.open === 1 ? [head.id] : (await this.topHeads(at, limit)).map(({ id }) => id);
+  }
+
   /** Counts the versions that conflict with the latest one. See `competing` in version.ts. */
   async conflictsOf({ at, open }: LatestEntry): Promise<number> {
     if (open === 1) return 0;

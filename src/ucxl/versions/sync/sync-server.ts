@@ -10,7 +10,7 @@ import { errorText, isBadMessage } from '../../../base/errors.ts';
 import type { Direct, Logger } from '../../../base/ports.ts';
 import type { MemberRules } from '../erase/member-rules.ts';
 import type { ContentStore } from '../store/content-store.ts';
-import { isCorruption } from '../store/rows.ts';
+import { ifIntact, isCorruption } from '../store/rows.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { Version } from '../store/version.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
@@ -168,16 +168,26 @@ async function provesRollback(
   }
 }
 
+/** The next write must inherit `keep` from a compaction record, so those count as heads. */
+async function headsAt(store: VersionStore, at: string): Promise<readonly VersionId[]> {
+  const heads = await store.headIds(at, MAX_HEADS);
+  return store.hasFloors ? [...heads, ...(await store.history(at)).compactions] : heads;
+}
+
 async function handleList(
   { store }: HandlerDeps,
-  { bytes, after, at, copies }: ListRequest,
+  { bytes, after, at, copies, addresses }: ListRequest,
 ): Promise<Listing> {
+  if (addresses !== undefined) {
+    const heads: (readonly VersionId[] | null)[] = [];
+    for (const one of addresses)
+      heads.push((await ifIntact(headsAt(store, one)))?.slice(0, MAX_HEADS) ?? null);
+    return { sums: new Map(), ids: [], heads };
+  }
   if (at !== undefined) {
-    const heads = await store.topHeads(at, MAX_HEADS);
+    const heads = await headsAt(store, at);
     const more = copies && heads.length > 0 ? await store.duplicates.recentAt(at, MAX_COPIES) : [];
-    // The next write must inherit `keep` from a compaction record.
-    const records = store.hasFloors ? (await store.history(at)).compactions : [];
-    return { sums: new Map(), ids: [...heads.map(({ id }) => id), ...records, ...more] };
+    return { sums: new Map(), ids: [...heads, ...more] };
   }
   if (bytes.length === 0) return { sums: store.digests, ids: [] };
   const last = after === null ? '' : toHex(after);

@@ -9,7 +9,7 @@
  * | --- | --- | --- |
  * | `versions/new` | new versions and their small contents | a status for each version |
  * | `versions/follow` | a feed cursor and a root hash | the feed's end, a root hash, ids |
- * | `versions/ids` | id ranges, an address, or neither | ids, head ids, or range digests |
+ * | `versions/ids` | id ranges, addresses, or neither | ids, head ids, or range digests |
  * | `versions/get` | ids and pins | versions and contents |
  * | `versions/claim` | a compare-and-swap reservation, or its release | a vote |
  * | `versions/accept` | the proposed version of a compare-and-swap | a vote |
@@ -18,7 +18,7 @@
  */
 import { z } from 'zod';
 import type { PeerId, VersionId } from '../../../base/brands.ts';
-import { fromHex, toHex } from '../../../base/bytes.ts';
+import { toHex } from '../../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { omittedByPreviousRelease } from '../../../base/previous-release.ts';
@@ -52,7 +52,7 @@ const MAX_MESSAGE_BYTES = LIMITS.directFrameBytes;
 
 const idBytes = field.bytes(32);
 const versionId = idBytes.transform((id) => toHex(id) as VersionId);
-const fromId = (id: string): Uint8Array => fromHex(id) ?? new Uint8Array();
+const fromId = (id: string): Uint8Array => Uint8Array.fromHex(id);
 const incarnationId = z.string().regex(/^[0-9a-f]{32}$/);
 const envelope = field.bytesUpTo(LIMITS.versionBytes + 512);
 const content = field.bytesUpTo(LIMITS.contentBytes);
@@ -170,12 +170,19 @@ export const encodeFeedPage = ({ ids, ...feed }: FeedPage): Uint8Array =>
 export const decodeFeedPage = (bytes: Uint8Array): FeedPage =>
   decode('feed page', feedPageSchema, bytes, MAX_MESSAGE_BYTES);
 
+/** Maximum addresses whose heads one request asks for. */
+export const MAX_LIST_ADDRESSES = 64;
+export const MAX_LIST_REQUEST_BYTES = 4_096;
+/** Maximum heads per address in a response. */
+export const MAX_HEADS = 16;
+
 const firstByte = z.string().regex(/^[0-9a-f]{2}$/);
 const listRequestSchema = wireObject({
   bytes: z.array(firstByte).max(256),
   after: idBytes.nullable(),
   at: field.text(LIMITS.addressBytes).exactOptional(),
   copies: z.boolean().exactOptional(),
+  addresses: z.array(field.text(LIMITS.addressBytes)).max(MAX_LIST_ADDRESSES).exactOptional(),
 });
 export interface ListRequest {
   /**
@@ -188,24 +195,37 @@ export interface ListRequest {
   readonly at?: string;
   /** With `at`, also list the copies of retried writes. */
   readonly copies?: boolean;
+  /** If set, list the heads of each of these addresses instead. */
+  readonly addresses?: readonly string[];
 }
 export const encodeListRequest = (request: ListRequest): Uint8Array => encode(request);
 export const decodeListRequest = (bytes: Uint8Array): ListRequest =>
-  decode('version list request', listRequestSchema, bytes, 4_096);
+  decode('version list request', listRequestSchema, bytes, MAX_LIST_REQUEST_BYTES);
 
 const listResponseSchema = wireObject({
   sums: digestsSchema,
   ids: z.array(versionId).max(MAX_IDS),
+  heads: z
+    .array(z.array(versionId).max(MAX_HEADS).nullable())
+    .max(MAX_LIST_ADDRESSES)
+    .exactOptional(),
   status,
 });
 /** Either range digests or ids. `sums` is the wire name of the digests. */
 export interface Listing {
   readonly sums: RangeDigests;
   readonly ids: readonly VersionId[];
+  /** The response to `addresses`, in the same order. Null if an address could not be read. */
+  readonly heads?: readonly (readonly VersionId[] | null)[];
 }
 export type ListResponse = Listing & WithStatus;
-export const encodeListResponse = ({ sums, ids, ...rest }: ListResponse): Uint8Array =>
-  encode({ ...rest, sums: digestsToWire(sums), ids: ids.map(fromId) });
+export const encodeListResponse = ({ sums, ids, heads, ...rest }: ListResponse): Uint8Array =>
+  encode({
+    ...rest,
+    sums: digestsToWire(sums),
+    ids: ids.map(fromId),
+    ...(heads && { heads: heads.map((some) => some?.map(fromId) ?? null) }),
+  });
 /** @throws BAD_MESSAGE. */
 export function decodeListResponse(bytes: Uint8Array): ListResponse {
   const { sums, ...rest } = decode(
@@ -301,8 +321,6 @@ const acceptedFields = {
 };
 export const acceptedSchema = wireObject(acceptedFields);
 
-/** Maximum heads per response. */
-export const MAX_HEADS = 16;
 /** The most copies of retried writes that are listed with the heads. */
 export const MAX_COPIES = 256;
 const reserveResponseSchema = wireObject({
