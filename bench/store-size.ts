@@ -15,6 +15,7 @@ import { SignatureStore } from '../src/mpc/protocols/sign/signature-store.ts';
 import { recordStoreWarnings } from '../src/status/storage-warnings.ts';
 import { openStore, type Store } from '../src/storage/store.ts';
 import { systemClock, systemRandom } from '../src/system/system.ts';
+import { seriesId } from '../src/ucxl/address.ts';
 import { decodeCandidates } from '../src/ucxl/records.ts';
 import { clusterId } from '../test/mpc/service/cluster.ts';
 import { recordRules, resultOf, validatingStoreOn } from '../test/support/results.ts';
@@ -92,14 +93,12 @@ try {
     const sign = await measure(RUNS, async (i) => {
       const { address, key, value } = results[i] as (typeof results)[number];
       const record = bodyOf(value);
-      outbox.hold({ address, role: 'author', record });
-      await Promise.all([
-        outbox.written(address),
-        answers.add(openResult(record, clusterId).record),
-      ]);
+      const id = seriesId(address);
+      outbox.hold({ address, id, record }, true);
+      await Promise.all([outbox.written(), answers.add([openResult(record, clusterId).record])]);
       await journal.write(key, value);
       await guard.store(key, value);
-      outbox.drop(address);
+      outbox.drop(id);
     });
     const some = (i: number): number => (i * 7_919) % planted;
     const lookUp = await measure(RUNS, async (i) => {

@@ -171,6 +171,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'node/failed-writes/services.long',
   'node/long-roster',
   'node/records/capacity.long',
+  'node/records/packs',
   'storage/damage/trials.long',
   'storage/reclaim',
   'ucxl/versions/contents.long',

@@ -211,6 +211,8 @@ export const LIMITS = {
   /** The record that names the leader. */
   headBytes: 4_096,
   candidates: 16,
+  /** The signing results in one pack. */
+  packedResults: 128,
   /** The default of `audit.capacity`. */
   auditLogBytes: 256 * 1_048_576,
   /** The default of `dht.capacity`. The number of records grows in proportion to that setting. */

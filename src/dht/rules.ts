@@ -10,7 +10,7 @@
 import { equalBytes, toBase32, utf8Bytes } from '../base/bytes.ts';
 import { assert, BzzzError } from '../base/errors.ts';
 import { PROBE, PROBE_TTL_MS } from './probe.ts';
-import type { Namespace } from './store.ts';
+import { type Namespace, PACKS, type Packing } from './store.ts';
 
 /** The reasons for rejecting a record. They are also metric labels. */
 export const REFUSALS = ['key', 'namespace', 'size', 'invalid', 'quota', 'purged'] as const;
@@ -26,6 +26,8 @@ export interface Rule {
 
 /** The rules of all namespaces. Keys and values are untrusted. */
 export interface Rules {
+  /** The format of packs, if there is a namespace for them. */
+  readonly packing: Packing | undefined;
   /** Builds a key. @throws BAD_MESSAGE for an unknown namespace or a malformed suffix. */
   key(namespace: string, suffix: string): Uint8Array;
   /** Parses a key. @throws BAD_MESSAGE with `details.refusal` `key` or `namespace`. */
@@ -92,6 +94,7 @@ export function createRules(namespaces: readonly Namespace[]): Rules {
     }
   };
   return {
+    packing: byName.get(PACKS)?.packing,
     key(namespace, suffix) {
       const key = utf8Bytes(
         namespace === PROBE.name ? `/probe/${suffix}` : `/ucxl/${namespace}/${suffix}`,

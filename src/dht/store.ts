@@ -44,6 +44,30 @@ export interface Namespace {
   readonly isEvictable?: true;
   /** Set if the records count against their writers' quotas even though they are evictable. */
   readonly isCharged?: true;
+  /** Set in the namespace {@link PACKS}, and in no other. */
+  readonly packing?: Packing;
+}
+
+/** The namespace of packs (storage/packs.ts). Every member that supports them stores all packs. */
+export const PACKS = 'p';
+
+/** The format of packs. A pack is evictable, and has one writer. */
+export interface Packing {
+  /** The namespace of the packed records. A pack is evicted like those records. */
+  readonly of: string;
+  /** The number of records in a pack. It counts as that many against the store's capacity. */
+  count(suffix: string): number;
+  /** Returns the bodies in a pack by their suffixes, or undefined if the pack is corrupt. */
+  contents(value: Uint8Array): ReadonlyMap<string, Uint8Array> | undefined;
+  /** Converts an entry to a valid value of the namespace `of`, or returns undefined. */
+  unpack(entry: PackEntry): Uint8Array | undefined;
+}
+
+export interface PackEntry {
+  /** The writer of the pack. */
+  readonly writer: PeerId;
+  readonly suffix: string;
+  readonly body: Uint8Array;
 }
 
 export type Acknowledgement = 'local' | 'one' | 'quorum';

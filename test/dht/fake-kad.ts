@@ -14,6 +14,7 @@ import type { DhtDeps } from '../../src/dht/backends/dht-store.ts';
 import { PROBE } from '../../src/dht/probe.ts';
 import { nameOf, type Rules } from '../../src/dht/rules.ts';
 import { DHT_DEFAULTS } from '../../src/dht/settings.ts';
+import { Packs } from '../../src/dht/storage/packs.ts';
 import { entryOf, RecordIndex } from '../../src/dht/storage/record-index.ts';
 import type { ValidatingDatastore } from '../../src/dht/storage/validating-datastore.ts';
 import { testSigner } from '../support/world.ts';
@@ -123,7 +124,13 @@ export class FakeNetwork {
     serveRecords({
       direct: { handle: (name, handler) => void handlers.set(name, handler) },
       datastore: { index, sentBy, store },
-      digests: new SharedDigests({ self, members: () => MEMBERS, replicas, index }),
+      digests: new SharedDigests({
+        self,
+        members: () => MEMBERS,
+        storesPacks: () => true,
+        replicas,
+        index,
+      }),
       refused() {},
     });
     const isThere = this.mode === 'up' && !this.failing.has(self);
@@ -205,6 +212,7 @@ export function memoryDatastore(
       index.removeKey(key);
     },
     index: async () => index,
+    packs: async () => new Packs({ packing: undefined, read: async () => undefined }),
     verify: async (key: Uint8Array) => held.has(nameAt(key)),
     isAboutToBeEvicted: async () => false,
     onStored: () => () => {},

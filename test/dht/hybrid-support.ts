@@ -71,6 +71,7 @@ export async function hybridFixture(
       host: network.host,
       direct: network.direct,
       speed: NONE_SLOW,
+      storesPacks: () => true,
     },
   );
   const local = new LocalRecords({ ...shared, journal });

@@ -47,6 +47,7 @@ async function hybrid(): Promise<RecordStore> {
       host: network.host,
       direct: network.direct,
       speed: NONE_SLOW,
+      storesPacks: () => true,
     },
   );
   const store = new HybridStore({ fallbackThresholdErrors: 1 }, { ...base, dht, local });

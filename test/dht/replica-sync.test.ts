@@ -104,7 +104,15 @@ class World {
     const random = testRandom(self);
     const journal = new Journal({ ...base, disk: journalDisk, random });
     const present = () => this.members.filter((id) => id !== self && !this.offline.has(id));
-    const deps = { ...base, datastore, journal, random, present, members: () => this.members };
+    const deps = {
+      ...base,
+      datastore,
+      journal,
+      random,
+      present,
+      members: () => this.members,
+      storesPacks: () => true,
+    };
     const options = { replication: REPLICAS, graceMs: 10_000 };
     const sync = new ReplicaSync({
       ...deps,

@@ -272,6 +272,8 @@ export async function storeNode(
   members: () => readonly PeerId[],
   options: DhtOptions & {
     datastore?: DatastoreOptions;
+    namespaces?: readonly Namespace[];
+    storesPacks?: DhtDeps['storesPacks'];
     refused?: DhtDeps['refused'];
     speed?: DhtDeps['speed'];
     direct?: (self: PeerId) => DhtDeps['direct'];
@@ -279,9 +281,11 @@ export async function storeNode(
 ): Promise<Node> {
   const disk = await openDisk();
   const counters = new Counters();
-  const deps = { rules: RULES, clock: steadyClock, log: quietLogger, counters };
+  const { namespaces = NAMESPACES } = options;
+  const rules = namespaces === NAMESPACES ? RULES : createRules(namespaces);
+  const deps = { rules, clock: steadyClock, log: quietLogger, counters };
   const datastore = new ValidatingDatastore(disk.store.db, options.datastore ?? {}, deps);
-  const init = { ...kadInit('ours', NAMESPACES, counters), networkDialTimeout: LONG_KAD_TIMEOUT };
+  const init = { ...kadInit('ours', namespaces, counters), networkDialTimeout: LONG_KAD_TIMEOUT };
   const bare = await start(init, disk, datastore);
   const journal = new Journal({
     ...deps,
@@ -296,6 +300,7 @@ export async function storeNode(
       members,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
       speed: options.speed ?? NONE_SLOW,
+      storesPacks: options.storesPacks ?? (() => true),
       direct: options.direct?.(bare.id) ?? directOf(bare),
       datastore,
       journal,

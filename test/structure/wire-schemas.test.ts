@@ -39,6 +39,9 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/ucxl/records.ts',
   ],
   'is content, named by its hash: one content has one list': ['src/dht/blocks/list.ts'],
+  'counts as its results against the capacity, so other fields would take space for free': [
+    'src/node/records/pack-format.ts',
+  ],
   'is a backup: a host that skipped a part of it would lose that part': [
     'src/backup/abstention.ts',
     'src/backup/contents.ts',

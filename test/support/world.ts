@@ -5,6 +5,7 @@ import { millis } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import type { Clock, KeyValue, Logger, Random, Signer } from '../../src/base/ports.ts';
+import type { PacksPort } from '../../src/mpc/runtime/ports.ts';
 import { VirtualTime } from '../sim/time.ts';
 
 export interface TestClock extends Clock {
@@ -83,3 +84,10 @@ export const quietLogger: Logger = {
 
 /** An outlier detector that finds no slow peer. */
 export const NONE_SLOW = { isSlow: (): boolean => false };
+
+/** A record store that takes all results as single records. */
+export const NO_PACKS: PacksPort = {
+  isAvailable: () => false,
+  publish: async (results) => results,
+  missing: async (results) => results,
+};

@@ -17,7 +17,7 @@ import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { every } from '../../base/task.ts';
 import type { Counters } from '../counters.ts';
-import { type IndexEntry, keyOf } from '../storage/record-index.ts';
+import { type IndexEntry, isPack, keyOf } from '../storage/record-index.ts';
 import {
   initialRepairState,
   type RepairEffect,
@@ -184,8 +184,10 @@ export class Repairer {
     const { self, present, replicas, clock, log, counters, repair } = this.#deps;
     const attempt = async (only?: ReadonlySet<IndexEntry>): Promise<SyncResult> => {
       const view = { self, present: new Set(present()), replicas: replicas() };
+      const viewOfPacks = { ...view, replicas: Number.POSITIVE_INFINITY };
       const isAssigned = (entry: IndexEntry): boolean =>
-        only?.has(entry) !== false && repairRank(keyOf(entry), pass, view) === pass.rank;
+        only?.has(entry) !== false &&
+        repairRank(keyOf(entry), pass, isPack(entry) ? viewOfPacks : view) === pass.rank;
       const result = await repair(isAssigned, pass.since, signal);
       counters.add('repaired', result.checked.size - result.failed.size);
       counters.add('repairFailed', result.failed.size + result.failedPeers);

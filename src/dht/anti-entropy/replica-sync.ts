@@ -1,7 +1,7 @@
 /**
  * Creates the missing replicas of stored records. A record belongs on the reachable members that
- * are nearest to its key. Retries use `ensure` for one record. Periodic passes and repairs
- * compare digests with each peer, and send only what it lacks (sync-client.ts).
+ * are nearest to its key, and a pack on all of them. Retries use `ensure` for one record. Periodic
+ * passes and repairs compare digests with each peer, and send only what it lacks (sync-client.ts).
  * @module
  */
 
@@ -11,10 +11,9 @@ import type { Direct } from '../../base/ports.ts';
 import { forEachConcurrently } from '../../base/worker-pool.ts';
 import type { Counters } from '../counters.ts';
 import { isFullyReplicated, type ReplicationResult } from '../kad/replicas.ts';
-import { holderTest } from '../replica-set.ts';
-import { type IndexEntry, keyOf, positionOf } from '../storage/record-index.ts';
+import { type IndexEntry, keyOf } from '../storage/record-index.ts';
 import { ASSUMED_AGE_MS, Inventory, type InventoryDeps } from './inventory.ts';
-import { SharedDigests } from './shared-digests.ts';
+import { placementTest, SharedDigests } from './shared-digests.ts';
 import { SyncClient, type SyncPass } from './sync-client.ts';
 import { type SyncServerDeps, serveRecords } from './sync-server.ts';
 
@@ -26,6 +25,7 @@ export interface SyncNetwork extends Pick<SyncServerDeps, 'refused'> {
 export interface ReplicaSyncDeps extends InventoryDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
+  readonly storesPacks: (peer: PeerId) => boolean;
   /** The other members that are currently reachable. */
   readonly present: () => readonly PeerId[];
   readonly network: SyncNetwork;
@@ -163,8 +163,7 @@ export class ReplicaSync {
   ): Promise<readonly IndexEntry[]> {
     await this.#settle(signal);
     const pass = { ...newPass(() => true, signal), onSent };
-    const isHolder = holderTest(peer, remaining, this.#deps.replicas.sizes().replicas);
-    await this.#newClient(peer).sync(pass, (entry) => isHolder(positionOf(entry)));
+    await this.#newClient(peer).sync(pass, this.#shouldHold(peer, remaining));
     return [...pass.declined].filter((entry) => !this.#inventory.isEvictable(entry));
   }
 
@@ -178,11 +177,14 @@ export class ReplicaSync {
     return this.#inventory.settle(this.#shouldHold(this.#deps.self), signal);
   }
 
-  /** Returns a test for the records that a host should hold, given who is reachable now. */
-  #shouldHold(host: PeerId): (entry: IndexEntry) => boolean {
-    const { self, present, replicas } = this.#deps;
-    const isHolder = holderTest(host, [self, ...present()], replicas.sizes().replicas);
-    return (entry) => isHolder(positionOf(entry));
+  /**
+   * Returns a test for the records that a host should hold.
+   * @param peers the hosts that hold records. By default, those that are reachable now.
+   */
+  #shouldHold(host: PeerId, peers?: readonly PeerId[]): (entry: IndexEntry) => boolean {
+    const { self, present, replicas, storesPacks } = this.#deps;
+    const holders = peers ?? [self, ...present()];
+    return placementTest(host, holders, replicas.sizes().replicas, storesPacks(host));
   }
 
   /** Sends the reachable members the records that they lack. Returns early if the signal aborts. */

@@ -14,13 +14,20 @@ import {
   rootHash,
 } from '../../base/reconciliation.ts';
 import { holderTest } from '../replica-set.ts';
-import { type IndexEntry, idOf, positionOf, type RecordIndex } from '../storage/record-index.ts';
+import {
+  type IndexEntry,
+  idOf,
+  isPack,
+  positionOf,
+  type RecordIndex,
+} from '../storage/record-index.ts';
 
 export interface SharedDigestsDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   /** The target number of replicas per record. */
   readonly replicas: () => number;
+  readonly storesPacks: (peer: PeerId) => boolean;
   readonly index: () => Promise<RecordIndex>;
 }
 
@@ -34,11 +41,23 @@ export interface SharedRecords {
 export const digestOf = (entries: readonly IndexEntry[]): RangeDigest =>
   hashedDigest('bzzz/record/range/1', entries.map(idOf));
 
+/** Returns a test for the records that `host` holds, if each has `count` replicas among `peers`. */
+export function placementTest(
+  host: PeerId,
+  peers: readonly PeerId[],
+  count: number,
+  storesPacks: boolean,
+): (entry: IndexEntry) => boolean {
+  const isNear = holderTest(host, peers, count);
+  const holdsPacks = storesPacks && peers.includes(host);
+  return (entry) => (isPack(entry) ? holdsPacks : isNear(positionOf(entry)));
+}
+
 export class SharedDigests {
   readonly #deps: SharedDigestsDeps;
   /** `version` is that of the index. */
   readonly #cache = new Map<PeerId, SharedRecords & { readonly version: number }>();
-  /** The members for which the cache is valid. */
+  /** The members for which the cache is valid, and those of them that store packs. */
   #members = '';
 
   constructor(deps: SharedDigestsDeps) {
@@ -48,8 +67,9 @@ export class SharedDigests {
   async with(peer: PeerId): Promise<SharedRecords> {
     const index = await this.#deps.index();
     const members = this.#deps.members();
-    if (members.join() !== this.#members) this.#cache.clear();
-    this.#members = members.join();
+    const current = `${members} ${members.filter(this.#deps.storesPacks)}`;
+    if (current !== this.#members) this.#cache.clear();
+    this.#members = current;
 
     const cached = this.#cache.get(peer);
     if (cached?.version === index.version) return cached;
@@ -68,9 +88,9 @@ export class SharedDigests {
   }
 
   #sharedTest(peer: PeerId, members: readonly PeerId[]): SharedRecords['includes'] {
-    const { self, replicas } = this.#deps;
-    const isHere = holderTest(self, members, replicas());
-    const isThere = holderTest(peer, members, replicas());
-    return (entry) => isHere(positionOf(entry)) && isThere(positionOf(entry));
+    const { self, replicas, storesPacks } = this.#deps;
+    const isHere = placementTest(self, members, replicas(), storesPacks(self));
+    const isThere = placementTest(peer, members, replicas(), storesPacks(peer));
+    return (entry) => isHere(entry) && isThere(entry);
   }
 }

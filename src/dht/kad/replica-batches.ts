@@ -4,7 +4,8 @@
  * kad-dht opens a stream for each request, and needs up to three requests to place one replica and
  * read it back. For a signing result, that costs more than the signature. Here the records that are
  * offered to one member at the same time share one request. The member stores them under the same
- * rules and quotas as a `PUT_VALUE`, and responds with the values that it reads back.
+ * rules and quotas as a `PUT_VALUE`, and responds with the values that it reads back. A pack fills
+ * a batch by itself.
  *
  * A batch is only a shortcut: `Replicas` uses kad-dht for every record that no batch confirms.
  * @module
@@ -15,6 +16,7 @@ import { TOPIC_BUDGETS } from '../../base/budgets.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { errorText } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import { MAX_KEY_BYTES, type Rules, refusalOf } from '../rules.ts';
@@ -26,7 +28,7 @@ export const BATCH_RECORDS = 32;
 /** A signing result takes under 1 KiB for each host that signed its record. */
 export const BATCH_VALUE_BYTES = 4_096;
 
-const value = field.bytesUpTo(BATCH_VALUE_BYTES);
+const value = field.bytesUpTo(LIMITS.recordBytes);
 const record = wireObject({ key: field.bytesUpTo(MAX_KEY_BYTES), value, ageMs: field.uint });
 
 export const storeRpc = rpc(
@@ -75,10 +77,13 @@ export class ReplicaBatches {
 
   /**
    * Sends a record to a member with the next batch. Never rejects.
+   * @param extraMs extends the timeout for a pack.
    * @returns the unvalidated value that the member read back. Undefined if the record cannot be
    * sent in a batch, the member rejected it, or the request failed.
    */
-  async offer(peer: PeerId, record: OutgoingRecord): Promise<Uint8Array | undefined> {
+  async offer(peer: PeerId, record: OutgoingRecord, extraMs = 0): Promise<Uint8Array | undefined> {
+    if (this.#deps.rules.find(record.key)?.namespace.packing !== undefined)
+      return new Promise((resolve) => void this.#send(peer, [{ record, resolve }], extraMs));
     if (record.value.length > BATCH_VALUE_BYTES) return undefined;
     return new Promise((resolve) => this.#batchFor(peer).push({ record, resolve }));
   }
@@ -95,12 +100,13 @@ export class ReplicaBatches {
     return batch;
   }
 
-  async #send(peer: PeerId, batch: readonly Offer[]): Promise<void> {
+  async #send(peer: PeerId, batch: readonly Offer[], extraMs = 0): Promise<void> {
     const { direct, log } = this.#deps;
     const records = batch.map(({ record }) => ({ ...record, ageMs: Math.floor(record.ageMs) }));
     let values: readonly (Uint8Array | null)[] = [];
     try {
-      ({ values } = await storeRpc.call(direct, peer, { v: 1, records }, this.#requestMs));
+      const timeoutMs = this.#requestMs + extraMs;
+      ({ values } = await storeRpc.call(direct, peer, { v: 1, records }, timeoutMs));
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to send a batch of replicas');
     }
@@ -112,7 +118,9 @@ export class ReplicaBatches {
     const { datastore, rules, refused } = this.#deps;
     // A batch is validated in one turn of the event loop. Other records, such as key certificates,
     // take too long for that.
-    if (rules.find(key)?.namespace.isEvictable !== true) return null;
+    const namespace = rules.find(key)?.namespace;
+    const maxBytes = namespace?.packing === undefined ? BATCH_VALUE_BYTES : namespace.maxBytes;
+    if (namespace?.isEvictable !== true || value.length > maxBytes) return null;
     const held = await datastore.stored(key);
     if (held !== undefined && equalBytes(held, value)) return held;
     try {
@@ -123,6 +131,6 @@ export class ReplicaBatches {
       return null;
     }
     const readBack = await datastore.stored(key);
-    return readBack !== undefined && readBack.length <= BATCH_VALUE_BYTES ? readBack : null;
+    return readBack !== undefined && readBack.length <= maxBytes ? readBack : null;
   }
 }

@@ -24,6 +24,8 @@ export interface EvictableRecord {
   /** A record with values from several writers counts for each of them. */
   readonly writers: readonly PeerId[];
   readonly bytes: number;
+  /** 1, or the number of records in a pack. */
+  readonly records: number;
   readonly arrivedMs: number;
 }
 
@@ -52,21 +54,21 @@ export class EvictableTotals {
     return { records, bytes };
   }
 
-  add({ namespace, writers, bytes, arrivedMs }: EvictableRecord): void {
-    this.#resize(namespace, 1, bytes);
+  add({ namespace, writers, bytes, records, arrivedMs }: EvictableRecord): void {
+    this.#resize(namespace, records, bytes);
     for (const writer of writers) {
       const held = this.of(namespace, writer);
       const oldestMs = Math.min(held.oldestMs, arrivedMs);
-      this.#set({ ...held, records: held.records + 1, oldestMs });
+      this.#set({ ...held, records: held.records + records, oldestMs });
     }
   }
 
-  remove({ namespace, writers, bytes }: Omit<EvictableRecord, 'arrivedMs'>): void {
-    this.#resize(namespace, -1, -bytes);
+  remove({ namespace, writers, bytes, records }: Omit<EvictableRecord, 'arrivedMs'>): void {
+    this.#resize(namespace, -records, -bytes);
     for (const writer of writers) {
       const held = this.of(namespace, writer);
-      if (held.records <= 1) this.#writers.delete(keyOf(held));
-      else this.#set({ ...held, records: held.records - 1 });
+      if (held.records <= records) this.#writers.delete(keyOf(held));
+      else this.#set({ ...held, records: held.records - records });
     }
   }
 

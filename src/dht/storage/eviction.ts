@@ -1,8 +1,8 @@
 /**
  * Eviction for a full record store. Only *evictable* records, such as published signatures, may be
  * deleted. The evictor picks the pair of writer and namespace that has the most such records, and
- * deletes the oldest tenth of them. The evictor keeps no index, so each eviction scans all records.
- * The amortized cost of these scans is a few dozen reads per new record.
+ * deletes the oldest tenth of them. The evictor keeps no index, so each eviction scans all single
+ * records, and the list of packs. The amortized cost is a few dozen reads per new single record.
  * @module
  */
 import type { Logger } from '../../base/ports.ts';
@@ -34,6 +34,8 @@ export interface EvictionCandidate {
   /** Key in the datastore. */
   readonly path: string;
   readonly arrivedMs: number;
+  /** 1, or the number of records in a pack. */
+  readonly records: number;
 }
 
 /** Runs one eviction at a time. */
@@ -64,8 +66,12 @@ export class Evictor {
     const { writer } = largest;
     const count = Math.ceil(largest.records * EVICTED_PART);
     const oldest = await this.#oldest(largest, count + 1);
-    const next = oldest[count];
-    const victims = oldest.slice(0, count);
+    let due = count;
+    const victims = oldest.filter(({ records }) => {
+      due -= records;
+      return due + records > 0;
+    });
+    const next = oldest[victims.length];
     let evicted = 0;
     for (let i = 0; i < victims.length; i += GROUP)
       evicted += await remove(victims.slice(i, i + GROUP));
@@ -96,7 +102,7 @@ export class Evictor {
     for await (const [path, record] of this.#deps.records()) {
       if (record === undefined || record.arrivedMs >= newestMs) continue;
       if (record.namespace !== namespace || !record.writers.includes(writer)) continue;
-      found.push({ path, arrivedMs: record.arrivedMs });
+      found.push({ path, arrivedMs: record.arrivedMs, records: record.records });
       if (found.length >= 2 * count) cut();
     }
     cut();

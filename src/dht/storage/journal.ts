@@ -219,8 +219,7 @@ export class Journal {
   }
 
   async #append(order: EvictionOrder, name: string): Promise<void> {
-    const oldest = await order.add(name);
-    if (oldest !== undefined) await this.#delete(oldest);
+    for (const oldest of await order.add([name])) await this.#delete(oldest);
   }
 
   async #delete(name: string): Promise<void> {

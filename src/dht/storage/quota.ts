@@ -34,8 +34,8 @@ export interface Charge {
   readonly writers: readonly string[];
   /** Negative if a smaller value replaces a larger one. */
   readonly bytes: number;
-  /** 1 for a new record, 0 for a new value of an existing one. */
-  readonly records: 0 | 1;
+  /** 1 for a new record, more for a new pack, and 0 for a new value of an existing record. */
+  readonly records: number;
 }
 
 interface Usage {
@@ -91,7 +91,7 @@ export class Quota {
         `the record store has reached its limit of ${sizeText(maxBytes)}`,
       );
     }
-    if (charge.records > 0 && records + 1 > maxRecords) {
+    if (charge.records > 0 && records + charge.records > maxRecords) {
       throw exceeded(
         `${this.#name}Records`,
         `the record store has reached its limit of ${maxRecords} records`,

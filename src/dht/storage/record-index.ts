@@ -15,6 +15,7 @@
  */
 import { sha256, taggedHash } from '../../base/bytes.ts';
 import { RANGES } from '../../base/reconciliation.ts';
+import { PACKS } from '../store.ts';
 
 const POSITION_BYTES = 4;
 export const ID_BYTES = 20;
@@ -36,6 +37,10 @@ export const idOf = (entry: IndexEntry): string => entry.slice(0, ID_BYTES);
 
 export const keyOf = (entry: IndexEntry): Uint8Array =>
   new Uint8Array(Buffer.from(entry.slice(ID_BYTES), 'latin1'));
+
+const PACK_KEYS = `/ucxl/${PACKS}/`;
+
+export const isPack = (entry: IndexEntry): boolean => entry.startsWith(PACK_KEYS, ID_BYTES);
 
 export const rangeOf = (id: string): number => id.charCodeAt(0);
 

@@ -14,7 +14,8 @@
  * | any other                             | shared   | the same; rejected if none are evictable  |
  *
  * Eviction takes from the writer and namespace with the most evictable records (eviction.ts). The
- * space of results counts as free for all other records, so results never make a `put` fail.
+ * space of results counts as free for all other records, so results never make a `put` fail. A pack
+ * counts as the results that it contains.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -121,7 +122,7 @@ export class StoreSpace {
    */
   reserve({ rule, writers, before, after }: Write): () => void {
     const bytes = after.length - (before?.length ?? 0);
-    const records = before === undefined ? 1 : 0;
+    const records = before === undefined ? countOf(rule) : 0;
     if (isReserved(this.parse(after))) return this.#reserved.reserve({ writers, bytes, records });
     const { isEvictable, isCharged } = rule.namespace;
     const payers = isEvictable === true && isCharged !== true ? [] : writers;
@@ -166,7 +167,7 @@ export class StoreSpace {
 
   /** Counts a record found during the startup scan. */
   found(raw: Uint8Array, parsed: Parsed | undefined): void {
-    this.#quotaOf(parsed).adjust(raw.length, 1);
+    this.#quotaOf(parsed).adjust(raw.length, countOf(parsed?.rule));
     const record = asEvictable(parsed);
     if (record !== undefined) this.#evictable.add(record);
   }
@@ -177,7 +178,7 @@ export class StoreSpace {
     const old = asEvictable(parsed);
     if (old !== undefined) this.#evictable.remove(old);
     const writers = parsed?.rule.namespace.isCharged === true ? (old?.writers ?? []) : [];
-    this.#quotaOf(parsed).release({ writers, bytes: raw.length, records: 1 });
+    this.#quotaOf(parsed).release({ writers, bytes: raw.length, records: countOf(parsed?.rule) });
   }
 
   /** Returns undefined if the record is not evictable. */
@@ -190,8 +191,9 @@ export class StoreSpace {
    * older than all stored records of its writers. Such a record is rejected, or members that still
    * have it would keep sending it back.
    */
-  wasEvicted({ namespace, writers, arrivedMs }: Omit<EvictableRecord, 'bytes'>): boolean {
+  wasEvicted(rule: Rule, writers: readonly PeerId[], arrivedMs: number): boolean {
     if (!this.isNearlyFull) return false;
+    const namespace = evictedAs(rule);
     const oldest = writers.map((writer) => this.#evictable.of(namespace, writer).oldestMs);
     return oldest.length > 0 && oldest.every((ms) => Number.isFinite(ms) && arrivedMs < ms);
   }
@@ -208,8 +210,15 @@ function asEvictable(parsed: Parsed | undefined): EvictableRecord | undefined {
   if (parsed?.rule.namespace.isEvictable !== true) return undefined;
   const { stored, rule, bytes } = parsed;
   const writers = rule.namespace.writers?.(rule.suffix, stored.value) ?? [];
-  return { namespace: rule.namespace.name, writers, bytes, arrivedMs: stored.arrivedMs };
+  const { arrivedMs } = stored;
+  return { namespace: evictedAs(rule), writers, bytes, records: countOf(rule), arrivedMs };
 }
+
+const countOf = (rule: Rule | undefined): number =>
+  rule?.namespace.packing?.count(rule.suffix) ?? 1;
+
+/** Packs and single records share one order of eviction, so that neither outlives the other. */
+const evictedAs = ({ namespace }: Rule): string => namespace.packing?.of ?? namespace.name;
 
 /** Whether a write was rejected because its writers are over quota. */
 export const isWriterLimit = (thrown: unknown): boolean => quotaOf(thrown).startsWith('writer');

@@ -8,7 +8,7 @@
  * This datastore checks the key, size, value and quota of every write under `<prefix>/record/`, and
  * merges the value with the stored one. Writes to the same key are serialized. Reads stamp records
  * with the current time, so that kad-dht does not ignore them. Other keys, such as those of the
- * peer store, pass through unchanged.
+ * peer store, pass through unchanged. A read also finds the record's values in packs (packs.ts).
  * @module
  */
 
@@ -18,19 +18,20 @@ import { LevelDatastore } from 'datastore-level';
 import type { Batch, Key } from 'interface-datastore';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { Millis, PeerId } from '../../base/brands.ts';
-import { equalBytes, fromBase32 } from '../../base/bytes.ts';
+import { equalBytes, fromBase32, utf8Bytes } from '../../base/bytes.ts';
 import { type DiskReserve, throwIfRefused } from '../../base/disk-reserve.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import { datastoreKey, type Rule, type Rules, refusalOf, refused } from '../rules.ts';
-import type { Stored } from '../store.ts';
+import { PACKS, type Stored } from '../store.ts';
 import { ChargeLedger } from './charge-ledger.ts';
 import type { EvictableRecord } from './evictable.ts';
 import { type EvictionCandidate, Evictor } from './eviction.ts';
+import { Packs } from './packs.ts';
 import { ProviderLimit } from './provider-records.ts';
 import { entryOf, RecordIndex } from './record-index.ts';
 import { type CapacityLimits, isStoreFull, isWriterLimit, StoreSpace } from './store-space.ts';
@@ -39,6 +40,7 @@ import { readStored, type StoredRecord, viewStored } from './stored-record.ts';
 /** The datastore prefix under which kad-dht keeps records and provider records. */
 export const KAD_PREFIX = '/dht';
 const RECORDS = `${KAD_PREFIX}/record/`;
+const PACK_ROWS = rowsOf(utf8Bytes(`/ucxl/${PACKS}/`));
 const PROVIDERS = `${KAD_PREFIX}/provider/`;
 /**
  * Number of arrival times kept in memory. Anti-entropy skips recent records, so a forgotten time
@@ -100,6 +102,8 @@ export class ValidatingDatastore extends LevelDatastore {
    */
   readonly #arrivals = new BoundedMap<string, Millis>(MAX_ARRIVALS);
   readonly #index = new RecordIndex();
+  readonly #packs: Packs;
+  #indexingPacks: Promise<Packs> | undefined;
   readonly #providers: ProviderLimit;
   #scanning: Promise<void> | undefined;
   /** The last row that the startup scan has counted. */
@@ -129,6 +133,10 @@ export class ValidatingDatastore extends LevelDatastore {
       maxProviders: options.maxProviders ?? 4_096,
     };
     this.#deps = deps;
+    this.#packs = new Packs({
+      packing: deps.rules.packing,
+      read: async (path) => (await this.#read(path))?.value,
+    });
     this.#providers = new ProviderLimit(this.#options.maxProviders);
     this.#space = new StoreSpace(this.#options, deps.rules);
     this.#ledger = new ChargeLedger(db, deps.log);
@@ -152,6 +160,18 @@ export class ValidatingDatastore extends LevelDatastore {
       throw thrown;
     });
     return this.#scanning;
+  }
+
+  /**
+   * Returns the index of packs. It is built before the rest of the startup scan, so that reads wait
+   * less. Only the datastore may change it.
+   */
+  packs(): Promise<Packs> {
+    this.#indexingPacks ??= this.#indexPacks().catch((thrown: unknown) => {
+      this.#indexingPacks = undefined;
+      throw toBzzzError(thrown, 'DISK_FAILED');
+    });
+    return this.#indexingPacks;
   }
 
   /** Calls `listener` whenever any host changes a record, except for health checks. */
@@ -230,11 +250,13 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   /**
-   * Returns the value that peers can read, whether stored or unpublished, without validating it.
+   * Returns the value that peers can read, whether stored, packed or unpublished, without
+   * validating it.
+   * @param isUrgent whether to do without the packs that are not indexed yet, just after the start.
    * @throws DISK_FAILED.
    */
-  async load(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#withExternalValue(key, await this.stored(key));
+  async load(key: Uint8Array, isUrgent = false): Promise<Uint8Array | undefined> {
+    return this.#withExternalValue(key, await this.stored(key), isUrgent);
   }
 
   /**
@@ -300,9 +322,7 @@ export class ValidatingDatastore extends LevelDatastore {
 
   /** Yields the stored records whose keys start with `prefix`, without validating them. */
   async *withPrefix(prefix: Uint8Array): AsyncGenerator<StoredRecord> {
-    // The last base32 digit also depends on the byte after the prefix.
-    const gte = datastoreKey(KAD_PREFIX, prefix).slice(0, -1);
-    for await (const [, raw] of this.db.iterator({ gte, lt: `${gte}\xff` })) {
+    for await (const [, raw] of this.db.iterator(rowsOf(prefix))) {
       const record = viewStored(raw);
       if (record && equalBytes(record.key.subarray(0, prefix.length), prefix)) yield record;
     }
@@ -423,10 +443,7 @@ export class ValidatingDatastore extends LevelDatastore {
     const writers = rule.ttlMs === undefined ? this.#writersOf(rule, value) : [];
     const arrivedMs = this.#deps.clock.wallMs() - (this.#sender.getStore()?.ageMs ?? 0);
     const isNewEvictable = rule.namespace.isEvictable === true && raw === undefined;
-    if (
-      isNewEvictable &&
-      this.#space.wasEvicted({ namespace: rule.namespace.name, writers, arrivedMs })
-    ) {
+    if (isNewEvictable && this.#space.wasEvicted(rule, writers, arrivedMs)) {
       throw refused(
         'quota',
         'the record store is full, and the record is older than the oldest stored signing result',
@@ -456,9 +473,8 @@ export class ValidatingDatastore extends LevelDatastore {
       this.#expiring.set(path, now);
       return merged;
     }
-    this.#index.set(entryOf(key, merged));
     if (raw === undefined) this.#arrivals.set(path, now);
-    this.#listeners.emit({ namespace: rule.namespace.name, suffix: rule.suffix });
+    this.#announce(path, rule, { key, value: merged }, after);
     if (current !== undefined && !equalBytes(merged, value)) this.#divergences.emit(key);
     const charge = this.#space.persistentCharge(write);
     if (charge !== undefined) await this.#ledger.add(charge);
@@ -478,15 +494,38 @@ export class ValidatingDatastore extends LevelDatastore {
     const { rule, stored } = parsed;
     this.#space.found(raw, parsed);
     if (rule.ttlMs !== undefined) this.#expiring.set(path, this.#deps.clock.now());
-    else {
-      this.#index.set(entryOf(stored.key, stored.value));
-      this.#listeners.emit({ namespace: rule.namespace.name, suffix: rule.suffix });
-    }
+    else this.#announce(path, rule, stored, raw);
+  }
+
+  /** Indexes a row that was written, and tells the listeners about its records. */
+  #announce(
+    path: string,
+    { namespace, suffix }: Rule,
+    { key, value }: Pick<StoredRecord, 'key' | 'value'>,
+    raw: Uint8Array,
+  ): void {
+    this.#index.set(entryOf(key, value));
+    const { name, packing } = namespace;
+    const suffixes = packing === undefined ? [suffix] : this.#indexPack(path, raw);
+    for (const one of suffixes)
+      this.#listeners.emit({ namespace: packing?.of ?? name, suffix: one });
+  }
+
+  /** @returns the suffixes of the pack's records. */
+  #indexPack(path: string, raw: Uint8Array): readonly string[] {
+    const [record, stored] = [this.#space.evictableOf(raw), viewStored(raw)];
+    return record && stored ? this.#packs.add(path, record, stored.value) : [];
+  }
+
+  async #indexPacks(): Promise<Packs> {
+    for await (const [path, raw] of this.db.iterator(PACK_ROWS)) this.#indexPack(path, raw);
+    return this.#packs;
   }
 
   #uncount(path: string, raw: Uint8Array): void {
     const record = viewStored(raw);
     if (record !== undefined) this.#index.removeKey(record.key);
+    this.#packs.remove(path);
     this.#space.removed(raw);
     this.#expiring.delete(path);
   }
@@ -546,13 +585,26 @@ export class ValidatingDatastore extends LevelDatastore {
     return this.#isExpired(since, this.#deps.rules.of(record.key)) ? undefined : record;
   }
 
-  /** Combines the stored value with any value that this node has outside the datastore. */
-  async #withExternalValue(key: Uint8Array, stored?: Uint8Array): Promise<Uint8Array | undefined> {
+  /** Combines the stored value with any value that this node has outside the record's row. */
+  async #withExternalValue(
+    key: Uint8Array,
+    stored: Uint8Array | undefined,
+    isUrgent = false,
+  ): Promise<Uint8Array | undefined> {
     const { unpublished, elsewhere, rules } = this.#deps;
     const rule = rules.find(key);
-    const more = rule && unpublished?.(rule);
-    if (rule === undefined || more === undefined) return stored ?? (rule && elsewhere?.(rule));
-    return stored === undefined ? more : rules.join(rule, stored, more);
+    if (rule === undefined) return stored;
+    const mayBePacked = rule.namespace.name === rules.packing?.of;
+    if (mayBePacked && !isUrgent) await this.packs();
+    // A result is packed before it stops being unpublished, so this order cannot miss it.
+    let more = unpublished?.(rule);
+    if (mayBePacked && this.#packs.has(rule.suffix)) {
+      for (const value of await this.#packs.values(rule.suffix))
+        more = more === undefined ? value : rules.join(rule, more, value);
+    }
+    if (more === undefined) return stored ?? elsewhere?.(rule);
+    const valid = this.#checked(key, stored);
+    return valid === undefined ? more : rules.join(rule, valid, more);
   }
 
   async #raw(path: string): Promise<Uint8Array | undefined> {
@@ -592,13 +644,17 @@ export class ValidatingDatastore extends LevelDatastore {
     const evicted = await Promise.all(
       group.map(({ path, arrivedMs }) => this.#remove(path, arrivedMs)),
     );
-    return evicted.filter((wasDeleted) => wasDeleted).length;
+    return group.reduce((sum, { records }, i) => sum + (evicted[i] ? records : 0), 0);
   }
 
   async *#evictableRecords(): AsyncGenerator<readonly [string, EvictableRecord | undefined]> {
-    const range = { gt: RECORDS, lt: `${RECORDS}\xff` };
-    for await (const [path, raw] of this.db.iterator(range))
-      yield [path, this.#space.evictableOf(raw)];
+    yield* this.#packs.all;
+    const before = { gt: RECORDS, lt: PACK_ROWS.gte };
+    const after = { gt: PACK_ROWS.lt, lt: `${RECORDS}\xff` };
+    for (const range of [before, after]) {
+      for await (const [path, raw] of this.db.iterator(range))
+        yield [path, this.#space.evictableOf(raw)];
+    }
   }
 
   async #admitProvider(path: string, value: Uint8Array): Promise<void> {
@@ -621,6 +677,7 @@ export class ValidatingDatastore extends LevelDatastore {
 
   /** The startup scan: counts and indexes the stored records, and deletes old health checks. */
   async #scan(): Promise<void> {
+    await this.packs();
     if (this.#scanCursor === undefined) {
       for (const entry of await this.#ledger.load()) this.#space.restore(entry);
       this.#scanCursor = `${KAD_PREFIX}/`;
@@ -640,4 +697,11 @@ export class ValidatingDatastore extends LevelDatastore {
       this.#scanCursor = path;
     }
   }
+}
+
+/** Returns a range of rows that includes all records whose keys start with `prefix`. */
+function rowsOf(prefix: Uint8Array): { readonly gte: string; readonly lt: string } {
+  // The last base32 digit also depends on the byte after the prefix.
+  const gte = datastoreKey(KAD_PREFIX, prefix).slice(0, -1);
+  return { gte, lt: `${gte}\xff` };
 }

@@ -24,8 +24,31 @@ import type { Sealer } from '../protection/seal.ts';
 import type { SessionStore } from '../sessions/store.ts';
 import type { PartySettings } from '../settings.ts';
 
+/** A signing result on its way to the DHT. */
+export interface ResultToPublish {
+  readonly address: string;
+  /** The `seriesId` of the address. */
+  readonly id: string;
+  readonly author: PeerId;
+  readonly record: Uint8Array;
+}
+
+/** Packs, in which the signing results of one author share the cost of their replication. */
+export interface PacksPort {
+  /** Whether this host can publish packs now. */
+  isAvailable(): boolean;
+  /**
+   * Publishes up to `LIMITS.packedResults` of this host's own results.
+   * @returns those that must be published as single records instead.
+   */
+  publish(results: readonly ResultToPublish[]): Promise<readonly ResultToPublish[]>;
+  /** Returns the results that are in no pack on this host. */
+  missing(results: readonly ResultToPublish[]): Promise<readonly ResultToPublish[]>;
+}
+
 /** Public records in the DHT. */
 export interface RecordsPort {
+  readonly packs: PacksPort;
   /**
    * Writes a record to local storage and then replicates it. Resolves after the local write.
    * @param role an `author` replicates at once. A `witness` keeps the record in case the author

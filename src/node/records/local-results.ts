@@ -25,7 +25,11 @@ export class LocalResults {
 
   constructor(deps: LocalResultsDeps) {
     this.#deps = deps;
-    this.#replicas = new LocalReplicas(deps);
+    const { datastore } = deps;
+    // Signing must not wait for the index of packs after a start. A holder also has the signatures.
+    const load = (key: Uint8Array): Promise<Uint8Array | undefined> => datastore.load(key, true);
+    const onStored = datastore.onStored.bind(datastore);
+    this.#replicas = new LocalReplicas({ ...deps, datastore: { load, onStored } });
   }
 
   /**
@@ -47,9 +51,14 @@ export class LocalResults {
    */
   async keep(address: string, record: Uint8Array): Promise<readonly Uint8Array[]> {
     const { rules, recordRules, datastore } = this.#deps;
-    const key = rules.key(NAMESPACES.perAuthor, seriesId(address));
+    const suffix = seriesId(address);
+    const key = rules.key(NAMESPACES.perAuthor, suffix);
+    const packed = await (await datastore.packs()).values(suffix);
     const stored = await datastore.stored(key);
-    if (stored !== undefined) return decodeCandidates(stored).candidates.map(({ body }) => body);
+    const existing = (stored === undefined ? packed : [stored, ...packed]).flatMap((value) =>
+      decodeCandidates(value).candidates.map(({ body }) => body),
+    );
+    if (existing.length > 0) return existing;
     await datastore.store(key, prepareRecord(recordRules, parseSeries(address), record).value);
     return [];
   }

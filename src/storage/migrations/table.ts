@@ -21,6 +21,7 @@ import type { KeyValue } from '../../base/ports.ts';
 import { migrateDht } from './dht.ts';
 import { migrateElection } from './election.ts';
 import { foldKeyRows } from './key-rows.ts';
+import { migrateOutbox } from './outbox.ts';
 import { migrateSessions } from './sessions.ts';
 import { migrateSnapshots } from './snapshots.ts';
 import { migrateTokens } from './tokens.ts';
@@ -48,6 +49,7 @@ export const MIGRATIONS: readonly Migration[] = [
       migrateTokens,
       migrateSessions,
       migrateDht,
+      migrateOutbox,
       migrateVersions,
       foldKeyRows,
       migrateSnapshots,

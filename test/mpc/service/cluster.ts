@@ -29,7 +29,7 @@ import { MemoryNet } from '../../support/memory-net.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
 import { testSettings } from '../../support/settings.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
-import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
+import { memoryKeyValue, NO_PACKS, testRandom, testSigner } from '../../support/world.ts';
 
 export const clusterId = 'c1'.repeat(32) as ClusterId;
 
@@ -110,6 +110,7 @@ export class SharedRecords {
     return {
       publish,
       complete: (address, bytes) => publish(address, bytes, 'author'),
+      packs: NO_PACKS,
       reachesAllMembers: () => this.reachesAllMembers,
       keep: async (address, bytes) => {
         const shareStatus = local.get(address) ?? [];

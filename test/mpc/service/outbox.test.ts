@@ -3,68 +3,87 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { refused } from '../../../src/dht/rules.ts';
-import { ResultOutbox } from '../../../src/mpc/protocols/sign/outbox.ts';
+import { type HeldResult, ResultOutbox } from '../../../src/mpc/protocols/sign/outbox.ts';
+import { migrate } from '../../../src/storage/migrations/migrate.ts';
 import { seriesId } from '../../../src/ucxl/address.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import { forever, TestCluster, type TestNode, until } from './cluster.ts';
 
-const row = (i: number) =>
-  ({ address: `ucxl://${i}`, role: 'author', record: Uint8Array.of(i) }) as const;
+const row = (i: number, byte = i) => {
+  const address = `ucxl://${i}`;
+  return { address, id: seriesId(address), record: Uint8Array.of(byte) };
+};
 
 describe('the outbox', () => {
-  it('restores all remaining results after a restart', async () => {
+  const open = (disk: Map<string, Uint8Array>) =>
+    ResultOutbox.open({ kv: memoryKeyValue(disk), log: quietLogger });
+  const hold = (outbox: ResultOutbox, ...results: HeldResult[]) => {
+    for (const result of results) outbox.hold(result, true);
+    return outbox.written();
+  };
+
+  it('restores all remaining results after each restart', async () => {
     const disk = new Map<string, Uint8Array>();
-    const deps = { kv: memoryKeyValue(disk), log: quietLogger };
-    const first = await ResultOutbox.open(deps);
-    for (const i of [1, 2, 3]) first.hold(row(i));
-    first.drop(row(2).address);
-    for (const i of [1, 2, 3]) await first.written(row(i).address);
-    const next = await ResultOutbox.open(deps);
-    expect(next.takeRecovered()).toEqual([row(1), row(3)]);
+    const first = await open(disk);
+    for (const i of [1, 2, 3]) await hold(first, row(i));
+    first.drop(row(2).id);
+    await hold(await open(disk), row(4));
+    const next = await open(disk);
+    expect(next.takeRecovered()).toEqual([row(1), row(3), row(4)]);
     expect(next.takeRecovered()).toEqual([]);
   });
 
-  it('starts a write before `hold` returns, so that it overlaps with later work', async () => {
-    const kv = memoryKeyValue(new Map());
-    const put = vi.spyOn(kv, 'put');
-    const outbox = await ResultOutbox.open({ kv, log: quietLogger });
-    outbox.hold(row(1));
-    expect(put).toHaveBeenCalledOnce();
-    await outbox.written(row(1).address);
+  it('keeps the results of one turn in one row, until all are published or replaced', async () => {
+    const disk = new Map<string, Uint8Array>();
+    const outbox = await open(disk);
+    await hold(outbox, row(1), row(2), row(3));
+    expect(disk.size).toBe(1);
+    outbox.drop(row(1).id);
+    await hold(outbox, row(2, 9));
+    expect((await open(disk)).list()).toEqual([row(1), row(3), row(2, 9)]);
+    await hold(outbox, row(3, 9));
+    expect((await open(disk)).list()).toEqual([row(2, 9), row(3, 9)]);
+    for (const i of [2, 3]) outbox.drop(row(i).id);
+    expect((await open(disk)).list()).toEqual([]);
   });
 
   it('finds a result by its address until it is dropped', async () => {
-    const deps = { kv: memoryKeyValue(new Map()), log: quietLogger };
-    const first = await ResultOutbox.open(deps);
-    for (const i of [1, 2]) first.hold(row(i));
-    const seriesOf = (i: number): string => seriesId(row(i).address);
-    expect(first.at(seriesOf(1))).toEqual(row(1));
-    first.drop(row(1).address);
-    expect(first.at(seriesOf(1))).toBeUndefined();
-    for (const i of [1, 2]) await first.written(row(i).address);
-    expect((await ResultOutbox.open(deps)).at(seriesOf(2))).toEqual(row(2));
+    const disk = new Map<string, Uint8Array>();
+    const first = await open(disk);
+    await hold(first, row(1), row(2));
+    expect(first.at(row(1).id)).toEqual(row(1));
+    first.drop(row(1).id);
+    expect(first.at(row(1).id)).toBeUndefined();
+    expect((await open(disk)).at(row(2).id)).toEqual(row(2));
   });
 
   it('drops a corrupt row and keeps the others', async () => {
     const disk = new Map<string, Uint8Array>();
-    const deps = { kv: memoryKeyValue(disk), log: quietLogger };
-    const first = await ResultOutbox.open(deps);
-    first.hold(row(1));
-    await first.written(row(1).address);
-    await deps.kv.put('ucxl://0', encode({ v: 1 }));
-    await deps.kv.put('ucxl://2', Uint8Array.of(0xff));
-    const next = await ResultOutbox.open(deps);
-    expect(next.takeRecovered()).toEqual([row(1)]);
-    expect([...disk.keys()]).toEqual([row(1).address]);
+    await hold(await open(disk), row(1));
+    disk.set('7', encode({ v: 2 })).set('8', Uint8Array.of(0xff));
+    expect((await open(disk)).takeRecovered()).toEqual([row(1)]);
+    expect(disk.size).toBe(1);
   });
 
   it('leaves a row from another version untouched', async () => {
-    const disk = new Map<string, Uint8Array>();
-    const deps = { kv: memoryKeyValue(disk), log: quietLogger };
-    const other = encode({ v: 2, role: 'author', results: [] });
-    await deps.kv.put('ucxl://0', other);
-    expect((await ResultOutbox.open(deps)).takeRecovered()).toEqual([]);
-    expect(disk.get('ucxl://0')).toEqual(other);
+    const other = encode({ v: 3, results: [] });
+    const disk = new Map([['000000000000', other]]);
+    const outbox = await open(disk);
+    expect(outbox.takeRecovered()).toEqual([]);
+    await hold(outbox, row(1));
+    expect(disk.get('000000000000')).toEqual(other);
+  });
+
+  it('restores the results of release 0.7', async () => {
+    const { address, record } = row(1);
+    const root = memoryKeyValue();
+    const deps = { kv: root.sub('results'), log: quietLogger };
+    await deps.kv.put(address, encode({ v: 1, role: 'witness', record }));
+    await migrate(root);
+    const outbox = await ResultOutbox.open(deps);
+    expect(outbox.list()).toEqual([row(1)]);
+    await hold(outbox, row(2));
+    expect((await ResultOutbox.open(deps)).list()).toEqual([row(1), row(2)]);
   });
 });
 
@@ -130,20 +149,20 @@ describe('a signature that a client has received', () => {
     const [reached, disk] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     cluster = await TestCluster.start(2, {
       patchDeps(name, deps) {
-        const put: KeyValue['put'] = async (...args) => {
+        const batch: KeyValue['batch'] = async (...args) => {
           reached.resolve();
           await disk.promise;
-          await deps.answers.put(...args);
+          await deps.answers.batch(...args);
         };
-        return name === 'node0' ? { ...deps, answers: { ...deps.answers, put } } : deps;
+        return name === 'node0' ? { ...deps, answers: { ...deps.answers, batch } } : deps;
       },
     });
     const node = cluster.node(0);
     const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 2 };
     await node.party.createKey(keyRequest, forever());
-    const { address } = await sign(node);
+    await sign(node);
     await reached.promise;
-    await node.deps.outbox.written(address ?? '');
+    await node.deps.outbox.written();
     const rows = () => [...node.disk.keys()].filter(isResult);
     expect(rows()).toHaveLength(1);
     disk.resolve();
@@ -176,8 +195,8 @@ describe('a signature that a client has received', () => {
     const node = cluster.node(0);
     await cluster.kill(node);
     const address = 'ucxl://mpc:sign@lab:x/result';
-    const row = encode({ v: 1, role: 'author', record: encode({ v: 2 }) });
-    await memoryKeyValue(node.disk).sub('results').put(address, row);
+    const row = encode({ v: 2, results: [{ address, record: encode({ v: 2 }) }] });
+    await memoryKeyValue(node.disk).sub('results').put('0', row);
     await cluster.boot(node);
     expect(node.deps.outbox.at(seriesId(address))).toBeUndefined();
     expect([...node.disk.keys()].filter(isResult)).toHaveLength(1);

@@ -3,29 +3,32 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { compareBytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
+import { LIMITS } from '../../../src/base/limits.ts';
 import { BATCH_RECORDS } from '../../../src/dht/kad/replica-batches.ts';
 import {
   MAX_BACKLOG,
   ResultPublisher,
   URGENT_BACKLOG,
 } from '../../../src/mpc/protocols/sign/result-publisher.ts';
-import { quietLogger, testClock } from '../../support/world.ts';
+import { NO_PACKS, quietLogger, testClock } from '../../support/world.ts';
 
 const AUTHOR = 'author' as PeerId;
 
 /** Creates a publisher whose store takes `takesMs` per record. */
-function setup(takesMs: number, busy: () => boolean) {
+function setup(takesMs: number, busy: () => boolean, packs = NO_PACKS) {
   const clock = testClock();
   const published: number[] = [];
   const kept: string[] = [];
+  const finished: string[] = [];
   const spread: Uint8Array[] = [];
   const stored = new Map<string, Uint8Array>();
   const publisher = new ResultPublisher({
     clock,
     log: quietLogger,
     busy,
-    done: async () => {},
+    done: async (results) => void finished.push(...results.map(({ id }) => id)),
     records: {
+      packs,
       reachesAllMembers: () => true,
       complete: () =>
         new Promise((done) => {
@@ -44,7 +47,12 @@ function setup(takesMs: number, busy: () => boolean) {
       candidates: async () => [],
     },
   });
-  const result = (i: number) => ({ address: `ucxl://${i}`, record: Uint8Array.of(i) });
+  const result = (i: number) => ({
+    address: `ucxl://${i}`,
+    id: `${i}`,
+    author: AUTHOR,
+    record: Uint8Array.of(i),
+  });
   /** Advances the clock in small steps, letting promises settle in between. */
   const pass = async (ms: number): Promise<void> => {
     for (let at = 0; at < ms; at += 5) {
@@ -52,7 +60,7 @@ function setup(takesMs: number, busy: () => boolean) {
       await new Promise((done) => setImmediate(done));
     }
   };
-  return { publisher, published, kept, spread, result, pass };
+  return { publisher, published, kept, spread, finished, result, pass };
 }
 
 describe('unpublished results', () => {
@@ -99,7 +107,7 @@ describe('unpublished results', () => {
 
   it('are stored locally by a witness without contacting other hosts', async () => {
     const { publisher, published, kept, result, pass } = setup(20, () => true);
-    for (let i = 0; i < 5; i++) publisher.witness(result(i), AUTHOR);
+    for (let i = 0; i < 5; i++) publisher.witness(result(i));
     await pass(2_900);
     expect(kept).toEqual([]);
     // All five start before the first one is on disk.
@@ -112,8 +120,8 @@ describe('unpublished results', () => {
 
   it('S6: are published once by a witness if their author disconnects', async () => {
     const { publisher, published, result, pass } = setup(20, () => false);
-    publisher.witness(result(0), AUTHOR);
-    publisher.witness(result(1), 'another author' as PeerId);
+    publisher.witness(result(0));
+    publisher.witness({ ...result(1), author: 'another author' as PeerId });
     for (let i = 0; i < 2; i++) {
       publisher.onDisconnected(AUTHOR);
       await pass(100);
@@ -127,10 +135,58 @@ describe('unpublished results', () => {
     const [small, middle, large] = [0, 1, 2].sort((a, b) => compareBytes(cidOf(a), cidOf(b)));
     const { publisher, spread, result, pass } = setup(20, () => true);
     // All three are in one batch, and the first becomes the stored result.
-    for (const i of [middle, small, large])
-      publisher.witness({ ...result(i!), address: 'one' }, AUTHOR);
+    for (const i of [middle, small, large]) publisher.witness({ ...result(i!), address: 'one' });
     await pass(3_100);
     expect(spread).toEqual([Uint8Array.of(small!)]);
     publisher.close();
+  });
+});
+
+describe('where packs are available', () => {
+  it('a slow pack delays no other, and only a full one leaves before its time', async () => {
+    const sizes: number[] = [];
+    const { publisher, published, result, pass } = setup(20, () => true, {
+      ...NO_PACKS,
+      isAvailable: () => true,
+      publish: (results) => new Promise(() => sizes.push(results.length)),
+    });
+    for (let i = 0; i < LIMITS.packedResults + 5; i++) publisher.author(result(i));
+    await pass(400);
+    expect(sizes).toEqual([LIMITS.packedResults]);
+    publisher.author(result(200));
+    await pass(200);
+    expect(sizes).toEqual([LIMITS.packedResults, 6]);
+    expect(published).toEqual([]);
+    publisher.close();
+  });
+
+  it.each([
+    ['leaves them out', async <T>(results: readonly T[]) => results.slice(3), 2],
+    ['fails', () => Promise.reject(new Error('disk error')), 5],
+  ])('results become single records if the pack %s', async (_, publish, singles) => {
+    const packs = { ...NO_PACKS, isAvailable: () => true, publish };
+    const { publisher, published, finished, result, pass } = setup(20, () => true, packs);
+    for (let i = 0; i < 5; i++) publisher.author(result(i));
+    await pass(100);
+    expect(published).toHaveLength(singles);
+    expect(finished).toEqual([...'01234']);
+    publisher.close();
+  });
+
+  it('a witness gives every result time to arrive in a pack, and stores the others', async () => {
+    const packed = new Set(['0']);
+    const { publisher, kept, finished, result, pass } = setup(20, () => true, {
+      ...NO_PACKS,
+      missing: async (results) => results.filter(({ id }) => !packed.has(id)),
+    });
+    publisher.witness(result(0));
+    await pass(2_900);
+    for (const i of [1, 2]) publisher.witness(result(i));
+    await pass(500);
+    packed.add('1');
+    await pass(2_600);
+    expect(kept).toEqual(['ucxl://2']);
+    expect(finished).toEqual([...'012']);
+    expect(publisher.timers).toBe(0);
   });
 });

@@ -85,10 +85,20 @@ it('keeps the most recent signatures across restarts', async () => {
   const kv = memoryKeyValue();
   const open = () => new SignatureStore({ kv, log: quietLogger, limit: 3 });
   const first = open();
-  for (const i of [1, 2, 3]) await first.add(recordOf(i));
+  for (const i of [1, 2, 3]) await first.add([recordOf(i)]);
   expect(await first.get(idOf(1))).toMatchObject({ signers, signature: recordOf(1).signature });
   const next = open();
-  await next.add(recordOf(4));
-  const found = await Promise.all([1, 2, 3, 4].map((i) => next.get(idOf(i))));
-  expect(found.map((result) => result?.signature[0])).toEqual([undefined, 2, 3, 4]);
+  await next.add([recordOf(4)]);
+  const stored = async () => {
+    const found = await Promise.all([1, 2, 3, 4, 5, 6, 7, 8, 9].map((i) => next.get(idOf(i))));
+    return found.flatMap((result) => result?.signature[0] ?? []);
+  };
+  expect(await stored()).toEqual([2, 3, 4]);
+  // Signatures that were added together leave together.
+  await next.add([5, 6].map(recordOf));
+  expect(await stored()).toEqual([4, 5, 6]);
+  await open().add([7, 8].map(recordOf));
+  expect(await stored()).toEqual([7, 8]);
+  await open().add([recordOf(9)]);
+  expect(await stored()).toEqual([7, 8, 9]);
 });

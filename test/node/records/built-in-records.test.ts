@@ -43,6 +43,33 @@ beforeAll(async () => {
 }, 240_000);
 afterAll(() => world.stop());
 
+it('results that are signed together are replicated in packs, and resolve on every host', async () => {
+  const { target, honest, mallory } = world;
+  const publish = vi.spyOn(target.node.records.packs, 'publish');
+  const results = await Promise.all(
+    Array.from({ length: 24 }, (_, i) =>
+      target.call<typeof signed>('POST', '/v1/sign', {
+        key: 'release',
+        message: `packed ${i}`,
+        encoding: 'utf8',
+      }),
+    ),
+  );
+  for (const { node, call } of [target, honest, mallory]) {
+    await vi.waitFor(async () => {
+      const offered = publish.mock.calls.flatMap(([batch]) => batch);
+      expect((await node.records.packs.missing(offered)).length).toBeLessThan(offered.length);
+    }, 60_000);
+    for (const { address, signature } of results) {
+      const query = new URLSearchParams({ address });
+      expect(await call('GET', `/v1/results?${query}`)).toMatchObject({ signature });
+      expect(await call('GET', `/v1/records/resolve?${query}`)).toMatchObject({
+        response: { data: { fields: { signature } } },
+      });
+    }
+  }
+});
+
 it('resolve decodes every kind of record', async () => {
   const { node, peerId } = world.target;
   const { address, keyId, publicKey, sessionId } = node.party.key('wallet');

@@ -3,6 +3,7 @@
  * published or received, and can read those of reachable hosts. The real DHT has its own tests.
  */
 import type { RecordsPort } from '../../../src/mpc/runtime/ports.ts';
+import { NO_PACKS } from '../../support/world.ts';
 import type { Cluster } from './cluster.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
@@ -32,6 +33,7 @@ export class Records {
     return {
       publish,
       complete: publish,
+      packs: NO_PACKS,
       reachesAllMembers: () => true,
       keep: async (address, bytes) => {
         await process.passes('write');

@@ -123,8 +123,7 @@ describe('the DHT', () => {
       'records!t/c': EMPTY,
     });
     const order = await EvictionOrder.open(root.sub('records-order'), 2);
-    const evicted = [await order.add('c/d'), await order.add('c/e'), await order.add('c/f')];
-    expect(evicted).toEqual(['c/a', 't/c', 'c/d']);
+    expect(await order.add(['c/d', 'c/e'])).toEqual(['c/a', 't/c']);
   });
 
   it("drops the provider records of this host's large content, unless that was done", async () => {

@@ -5,9 +5,9 @@
  * fails or is overdue, the other signers' copies take its place. Reads of a DHT address also consult
  * the outbox, so a result can be found as soon as the client has it.
  *
+ * Results that arrive together share a row, which is deleted when the last of them is published.
  * Rows are written without fsync. They survive a process crash, and other hosts have the result if
- * the whole host fails. The key of a row is the result's address, and its value is `rowSchema` in
- * DAG-CBOR.
+ * the whole host fails. A row's value is `rowSchema` in DAG-CBOR, and later rows have greater keys.
  * @module
  */
 
@@ -19,23 +19,32 @@ import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue, Logger } from '../../../base/ports.ts';
 import { hasOtherVersion } from '../../../base/row-version.ts';
 import { seriesId } from '../../../ucxl/address.ts';
+import type { ResultToPublish } from '../../runtime/ports.ts';
 
-const VERSION = 1;
+const VERSION = 2;
 
 const rowSchema = z.strictObject({
   v: z.literal(VERSION),
-  /**
-   * An `author` made the result and publishes it. A `witness` received the result, and publishes it
-   * only if the author fails.
-   */
-  role: z.enum(['author', 'witness']),
-  record: field.bytesUpTo(LIMITS.recordBytes),
+  results: z.array(
+    z.strictObject({ address: z.string(), record: field.bytesUpTo(LIMITS.recordBytes) }),
+  ),
 });
 
-export interface HeldResult {
-  readonly address: string;
-  readonly role: 'author' | 'witness';
-  readonly record: Uint8Array;
+export type HeldResult = Omit<ResultToPublish, 'author'>;
+
+interface Row {
+  readonly key: string;
+  /** The number of its results that are neither published nor replaced. */
+  unpublished: number;
+}
+
+/** A row that can still take results. */
+interface OpenRow {
+  readonly row: Row;
+  readonly results: HeldResult[];
+  /** Rows that were emptied meanwhile. This row may hold their replacements. */
+  readonly emptied: Row[];
+  isAwaited: boolean;
 }
 
 export interface OutboxDeps {
@@ -46,9 +55,11 @@ export interface OutboxDeps {
 
 export class ResultOutbox {
   readonly #deps: OutboxDeps;
-  /** All unpublished results, by the `seriesId` of their address. */
-  readonly #held = new Map<string, HeldResult>();
-  readonly #writing = new Map<string, Promise<void>>();
+  /** All unpublished results, by their `id`. */
+  readonly #held = new Map<string, { readonly result: HeldResult; readonly row: Row }>();
+  #open: OpenRow | undefined;
+  #nextRow = 0;
+  #written: Promise<void> = Promise.resolve();
   #recovered: readonly HeldResult[] = [];
 
   private constructor(deps: OutboxDeps) {
@@ -61,30 +72,29 @@ export class ResultOutbox {
    */
   static async open(deps: OutboxDeps): Promise<ResultOutbox> {
     const outbox = new ResultOutbox(deps);
-    const left: HeldResult[] = [];
-    for await (const [address, value] of deps.kv.entries()) {
+    for await (const [key, value] of deps.kv.entries()) {
+      outbox.#nextRow = Math.max(outbox.#nextRow, Number(key) + 1 || 0);
       try {
-        const { role, record } = decode('outbox entry', rowSchema, value, 2 * LIMITS.recordBytes);
-        const held = { address, role, record: new Uint8Array(record) };
-        outbox.#held.set(seriesId(address), held);
-        left.push(held);
+        const { results } = decode('outbox entry', rowSchema, value, value.length);
+        const row = { key, unpublished: 0 };
+        for (const result of results) outbox.#add({ ...result, id: seriesId(result.address) }, row);
       } catch (thrown) {
         if (hasOtherVersion(value, VERSION)) {
-          deps.log.warn({ address }, 'skipped a signature stored by a different version of bzzz');
+          deps.log.warn({ key }, 'skipped a signature stored by a different version of bzzz');
           continue;
         }
         deps.log.error(
           {
-            address,
+            key,
             error: toBzzzError(thrown).message,
             hint: 'repeat the signing request to get the signature again',
           },
           'stored signature is corrupt',
         );
-        await deps.kv.del(address);
+        await deps.kv.del(key);
       }
     }
-    outbox.#recovered = left;
+    outbox.#recovered = outbox.list();
     return outbox;
   }
 
@@ -96,55 +106,75 @@ export class ResultOutbox {
   }
 
   list(): readonly HeldResult[] {
-    return [...this.#held.values()];
+    return [...this.#held.values()].map(({ result }) => result);
   }
 
-  /** Looks up a result by the `seriesId` of its address. */
   at(id: string): HeldResult | undefined {
-    return this.#held.get(id);
+    return this.#held.get(id)?.result;
   }
 
-  /** Stores a result. A disk error is only logged, because other hosts have the result too. */
-  hold(result: HeldResult): void {
-    const { address, role, record } = result;
-    this.#held.set(seriesId(address), result);
-    // The author's client waits for this write, so it must start before the result is sent to the
-    // other hosts.
-    const options = { immediate: role === 'author', retry: true };
-    this.#write(address, () =>
-      this.#deps.kv.put(address, encode({ v: VERSION, role, record }), options),
-    );
+  /**
+   * Stores a result in place of any other at its address. A disk error is only logged, because
+   * other hosts have the result too.
+   * @param isAwaited whether a client waits for the write, which then starts in the next microtask.
+   */
+  hold(result: HeldResult, isAwaited: boolean): void {
+    this.#open ??= this.#openRow();
+    this.#open.results.push(result);
+    this.#open.isAwaited ||= isAwaited;
+    this.#add(result, this.#open.row);
   }
 
   /** Deletes a result after it has been published. */
-  drop(address: string): void {
-    this.#held.delete(seriesId(address));
-    this.#write(address, () => this.#deps.kv.del(address, { retry: true }));
+  drop(id: string): void {
+    const row = this.#held.get(id)?.row;
+    this.#held.delete(id);
+    if (row === undefined || --row.unpublished > 0) return;
+    if (this.#open === undefined) this.#delete(row);
+    else this.#open.emptied.push(row);
   }
 
   /** Ignores a result that this version cannot parse, but keeps its row for a version that can. */
-  leave(address: string): void {
-    this.#held.delete(seriesId(address));
+  leave(id: string): void {
+    this.#held.delete(id);
   }
 
-  /** Resolves when the pending writes for an address have finished. */
-  async written(address: string): Promise<void> {
-    await this.#writing.get(address);
+  /** Resolves when the writes of all results so far have finished. */
+  written(): Promise<void> {
+    return this.#written;
   }
 
-  /** Runs `work` after the earlier writes for the address, or synchronously if there are none. */
-  #write(address: string, work: () => Promise<void>): void {
-    const done: Promise<void> = (this.#writing.get(address)?.then(work) ?? work())
-      .catch((thrown: unknown) => {
-        const { code, message } = toBzzzError(thrown, 'DISK_FAILED');
-        this.#deps.log.error(
-          { address, code, hint: CHECK_DISK },
-          `failed to store an unpublished signature: ${message}`,
-        );
-      })
-      .finally(() => {
-        if (this.#writing.get(address) === done) this.#writing.delete(address);
-      });
-    this.#writing.set(address, done);
+  #add(result: HeldResult, row: Row): void {
+    row.unpublished++;
+    this.drop(result.id);
+    this.#held.set(result.id, { result, row });
+  }
+
+  #openRow(): OpenRow {
+    const row = { key: String(this.#nextRow++).padStart(12, '0'), unpublished: 0 };
+    const open: OpenRow = { row, results: [], emptied: [], isAwaited: false };
+    this.#written = Promise.resolve().then(() => this.#write(open));
+    return open;
+  }
+
+  #write({ row, results, emptied, isAwaited }: OpenRow): Promise<void> {
+    this.#open = undefined;
+    const stored = results.map(({ address, record }) => ({ address, record }));
+    const value = encode({ v: VERSION, results: stored });
+    const written = this.#deps.kv.put(row.key, value, { immediate: isAwaited, retry: true });
+    for (const old of emptied) this.#delete(old);
+    return written.catch((thrown: unknown) => this.#logFailure(thrown));
+  }
+
+  #delete({ key }: Row): void {
+    this.#deps.kv.del(key, { retry: true }).catch((thrown: unknown) => this.#logFailure(thrown));
+  }
+
+  #logFailure(thrown: unknown): void {
+    const { code, message } = toBzzzError(thrown, 'DISK_FAILED');
+    this.#deps.log.error(
+      { code, hint: CHECK_DISK },
+      `failed to store an unpublished signature: ${message}`,
+    );
   }
 }

@@ -2,9 +2,10 @@
  * Publishes signing results (records of finished signatures) in the DHT in the background, after
  * the client has its response.
  *
- * Only the result's author, the host that made it, writes all replicas. It publishes results in
- * batches, whose records share disk writes and requests. While it is busy signing it pauses between
- * batches, unless its queue is filling up.
+ * Only the result's author, the host that made it, writes all replicas. It collects its results in
+ * a *pack*, which is replicated as one record. Results that no pack takes are published as single
+ * records, in batches that share disk writes and requests. While the author is busy signing it
+ * pauses between those batches, unless its queue is filling up.
  *
  * Every other host that has the result is called a witness. After a few seconds, a witness stores a
  * local replica unless the author's replica has arrived. If the author disconnects, it may have
@@ -22,11 +23,13 @@ import type { Clock, Logger } from '../../../base/ports.ts';
 import { Timer } from '../../../base/task.ts';
 import { BATCH_RECORDS } from '../../../dht/kad/replica-batches.ts';
 import { refusalOf } from '../../../dht/rules.ts';
-import type { RecordsPort } from '../../runtime/ports.ts';
+import type { RecordsPort, ResultToPublish as Result } from '../../runtime/ports.ts';
 import { replacesAll } from './machine/result.ts';
 
 /** A short delay that lets the client's response go out first. */
 const PUBLISH_DELAY_MS = 15;
+/** The shortest time between two packs, unless they are full. */
+const PACK_INTERVAL_MS = 500;
 /** This host counts as signing while sessions run, and for this long after a result. */
 const SIGNING_MS = 500;
 /** The minimum and maximum pause between batches while this host is signing. */
@@ -35,6 +38,8 @@ const PAUSE_MS = [200, 3_000] as const;
 const PAUSE_FACTOR = 30;
 /** How long a witness waits for the author's replica. On an idle network it arrives much sooner. */
 const WITNESS_MS = 3_000;
+/** A witness handles the results that become due within this time together. */
+const WITNESS_BATCH_MS = 1_000;
 /**
  * When this many results are queued, further results go directly to the DHT store, which has its
  * own bounded queue for replication.
@@ -50,14 +55,8 @@ const RECENT_MS = 60_000;
 /** The delay before a result is published again after a disk error. */
 const RETRY_MS = 30_000;
 
-interface Result {
-  readonly address: string;
-  readonly record: Uint8Array;
-}
-
 interface Witnessed {
   readonly result: Result;
-  readonly author: PeerId;
   readonly at: number;
 }
 
@@ -68,17 +67,22 @@ export interface PublisherDeps {
   readonly log: Logger;
   readonly busy: () => boolean;
   /**
-   * Called when a record needs no further attempt: the store has accepted it or has no capacity for
-   * it.
+   * Called when results need no further attempt: the store has accepted them or has no capacity for
+   * them.
    */
-  readonly done: (address: string) => Promise<void>;
+  readonly done: (results: readonly Result[]) => Promise<void>;
 }
 
 /** Failures are only logged, because the DHT store retries by itself. */
 export class ResultPublisher {
   readonly #deps: PublisherDeps;
+  /** This host's results for the next pack. */
+  readonly #packing: Result[] = [];
+  #packedAt = Number.NEGATIVE_INFINITY;
+  readonly #packTimer: Timer;
+  /** The results that wait to be published as single records. */
   readonly #waiting: Result[] = [];
-  readonly #watched: Result[] = [];
+  readonly #watched: Witnessed[] = [];
   /** The latest witnessed results, oldest first. An author's queue is normally no longer. */
   #recent: Witnessed[] = [];
   /** When each peer last disconnected. Its last results may be processed after that. */
@@ -95,18 +99,64 @@ export class ResultPublisher {
 
   constructor(deps: PublisherDeps) {
     this.#deps = deps;
+    this.#packTimer = new Timer(deps.clock);
     this.#pause = new Timer(deps.clock);
     this.#retryTimer = new Timer(deps.clock);
     this.#keepTimer = new Timer(deps.clock);
   }
 
   get timers(): number {
-    return [this.#pause, this.#keepTimer, this.#retryTimer].filter((timer) => timer.isPending)
-      .length;
+    const timers = [this.#packTimer, this.#pause, this.#keepTimer, this.#retryTimer];
+    return timers.filter((timer) => timer.isPending).length;
   }
 
-  /** Publishes a result that this host signed, or whose author may have failed. */
+  /** Publishes a result that this host signed. */
   author(result: Result): void {
+    const { records, clock } = this.#deps;
+    if (this.#packing.length === 0) {
+      if (this.#closed || !records.packs.isAvailable()) {
+        this.#enqueue(result);
+        return;
+      }
+      const waitMs = Math.max(PUBLISH_DELAY_MS, this.#packedAt + PACK_INTERVAL_MS - clock.now());
+      this.#packTimer.set(waitMs, () => void this.#pack());
+    }
+    if (this.#packing.push(result) === LIMITS.packedResults) void this.#pack();
+  }
+
+  /**
+   * Publishes the results that were left when the daemon last stopped. That includes witnessed
+   * ones, because their authors may have failed meanwhile.
+   */
+  async resume(results: readonly Result[]): Promise<void> {
+    for (const result of await this.#unlessPacked('missing', results)) this.#enqueue(result);
+  }
+
+  async #pack(): Promise<void> {
+    this.#packTimer.clear();
+    this.#packedAt = this.#deps.clock.now();
+    const singles = await this.#unlessPacked('publish', this.#packing.splice(0));
+    for (const result of singles) this.#enqueue(result);
+  }
+
+  /** Reports the results that are in a pack after `step` as done, and returns the others. */
+  async #unlessPacked(
+    step: 'publish' | 'missing',
+    results: readonly Result[],
+  ): Promise<Iterable<Result>> {
+    const { records, done, log } = this.#deps;
+    try {
+      const others = new Set(await records.packs[step](results));
+      await done(results.filter((result) => !others.has(result)));
+      return others;
+    } catch (error) {
+      log.warn({ error: errorText(error) }, 'failed to pack signatures; using single records');
+      return results;
+    }
+  }
+
+  /** Publishes a result as a single record. */
+  #enqueue(result: Result): void {
     if (this.#waiting.length >= MAX_BACKLOG) {
       void this.#publish(result, 'publish');
       return;
@@ -118,15 +168,16 @@ export class ResultPublisher {
   }
 
   /** Backs up a result that another host signed and is expected to publish. */
-  witness(result: Result, author: PeerId): void {
+  witness(result: Result): void {
     const at = this.#deps.clock.now();
-    if (at - (this.#disconnectedAt.get(author) ?? Number.NEGATIVE_INFINITY) < WITNESS_MS) {
-      this.author(result);
+    if (at - (this.#disconnectedAt.get(result.author) ?? Number.NEGATIVE_INFINITY) < WITNESS_MS) {
+      this.#enqueue(result);
       return;
     }
-    this.#recent.push({ result, author, at });
+    const witnessed = { result, at };
+    this.#recent.push(witnessed);
     if (this.#recent.length > URGENT_BACKLOG) this.#recent.shift();
-    this.#watched.push(result);
+    this.#watched.push(witnessed);
     if (!this.#keepTimer.isPending) this.#keepTimer.set(WITNESS_MS, () => void this.#keepDue());
   }
 
@@ -138,19 +189,21 @@ export class ResultPublisher {
     const now = this.#deps.clock.now();
     this.#disconnectedAt.set(peer, now);
     const since = now - RECENT_MS;
-    const orphans = this.#recent.filter(({ author, at }) => author === peer && at > since);
-    this.#recent = this.#recent.filter(({ author }) => author !== peer);
-    for (const { result } of orphans) this.author(result);
+    const orphans = this.#recent.filter(({ result, at }) => result.author === peer && at > since);
+    this.#recent = this.#recent.filter(({ result }) => result.author !== peer);
+    for (const { result } of orphans) this.#enqueue(result);
   }
 
   /** Stores the queued results locally without waiting for the network. Called at shutdown. */
   async flush(): Promise<void> {
-    const waiting = this.#waiting.splice(0);
+    this.#packTimer.clear();
+    const waiting = [...this.#waiting.splice(0), ...this.#packing.splice(0)];
     await Promise.all(waiting.map((result) => this.#publish(result, 'publish')));
   }
 
   close(): void {
     this.#closed = true;
+    this.#packTimer.clear();
     this.#pause.clear();
     this.#keepTimer.clear();
     this.#retryTimer.clear();
@@ -175,11 +228,20 @@ export class ResultPublisher {
     });
   }
 
-  /** Stores a local replica of each witnessed result. */
+  /** Stores a local replica of each witnessed result whose author has had time to publish it. */
   async #keepDue(): Promise<void> {
-    const due = this.#watched.splice(0);
-    while (due.length > 0 && !this.#closed)
-      await this.#publishAll(due.splice(0, BATCH_RECORDS), 'keep');
+    const since = this.#deps.clock.now() - WITNESS_MS;
+    const count = this.#watched.findLastIndex(({ at }) => at <= since + WITNESS_BATCH_MS) + 1;
+    const due = this.#watched.splice(0, count).map(({ result }) => result);
+    const [next] = this.#watched;
+    if (next !== undefined) this.#keepTimer.set(next.at - since, () => void this.#keepDue());
+    while (due.length > 0 && !this.#closed) {
+      const singles = [
+        ...(await this.#unlessPacked('missing', due.splice(0, LIMITS.packedResults))),
+      ];
+      while (singles.length > 0 && !this.#closed)
+        await this.#publishAll(singles.splice(0, BATCH_RECORDS), 'keep');
+    }
   }
 
   async #publishAll(batch: readonly Result[], how: 'complete' | 'keep'): Promise<void> {
@@ -188,21 +250,22 @@ export class ResultPublisher {
     await Promise.all(batch.map(publish));
   }
 
-  async #publish({ address, record }: Result, how: 'complete' | 'keep' | 'publish'): Promise<void> {
+  async #publish(result: Result, how: 'complete' | 'keep' | 'publish'): Promise<void> {
+    const { address, record } = result;
     const { records, done } = this.#deps;
     try {
       // The argument 'witness' makes `publish` write locally and replicate in the background. The
       // author uses this mode too, when its queue is full and at shutdown.
       if (how === 'publish') await records.publish(address, record, 'witness');
       else if (how === 'complete') await records.complete(address, record);
-      else await this.#keep({ address, record });
-      await done(address);
+      else await this.#keep(result);
+      await done([result]);
     } catch (error) {
       this.#deps.log.warn({ error: errorText(error) }, 'failed to publish signature; retrying');
       // A full store keeps only newer results. Give up on this result, or it would be retried and
       // rejected after every restart.
-      if (refusalOf(error) === 'quota') await done(address);
-      else if (toBzzzError(error).code === 'DISK_FAILED') this.#retryLater({ address, record });
+      if (refusalOf(error) === 'quota') await done([result]);
+      else if (toBzzzError(error).code === 'DISK_FAILED') this.#retryLater(result);
     }
   }
 
@@ -212,7 +275,7 @@ export class ResultPublisher {
     this.#failed.push(result);
     if (this.#retryTimer.isPending) return;
     this.#retryTimer.set(RETRY_MS, () => {
-      for (const one of this.#failed.splice(0)) this.author(one);
+      for (const one of this.#failed.splice(0)) this.#enqueue(one);
     });
   }
 

@@ -16,7 +16,7 @@ import { decode, encode, field } from '../../../base/codec.ts';
 import { EvictionOrder } from '../../../base/eviction-order.ts';
 import { CHECK_DISK } from '../../../base/hints.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyValue, Logger } from '../../../base/ports.ts';
+import type { KeyValue, KeyValueOp, Logger } from '../../../base/ports.ts';
 import { hasOtherVersion } from '../../../base/row-version.ts';
 import { LONGEST_SIGNATURE_BYTES } from '../../../threshold/suite-sizes.ts';
 import type { ResultRecord } from './machine/result.ts';
@@ -54,22 +54,27 @@ export class SignatureStore {
   }
 
   /**
-   * Stores a signature without fsync, replacing any earlier signature for the request. A failure is
-   * only logged, because other hosts have the signature too.
+   * Stores signatures without fsync, replacing any earlier ones for their requests. A failure is
+   * only logged, because other hosts have the signatures too.
    */
-  async add({ requestId, signature, sid, signers }: ResultRecord): Promise<void> {
+  async add(records: readonly ResultRecord[]): Promise<void> {
+    if (records.length === 0) return;
     const { kv, log } = this.#deps;
     try {
       const newest = await this.#newest;
-      const row = encode({ v: VERSION, signature, sid, signers });
-      const [oldest] = await Promise.all([
-        newest.add(requestId),
-        kv.put(requestId, row, { retry: true }),
-      ]);
-      if (oldest !== undefined && oldest !== requestId) await kv.del(oldest, { retry: true });
+      const ids = new Set<string>(records.map(({ requestId }) => requestId));
+      const puts = records.map(({ requestId, signature, sid, signers }): KeyValueOp => {
+        const value = encode({ v: VERSION, signature, sid, signers });
+        return { type: 'put', key: requestId, value };
+      });
+      const [oldest] = await Promise.all([newest.add([...ids]), kv.batch(puts, { retry: true })]);
+      const deletions = oldest
+        .filter((key) => !ids.has(key))
+        .map((key): KeyValueOp => ({ type: 'del', key }));
+      if (deletions.length > 0) await kv.batch(deletions, { retry: true });
     } catch (err) {
       log.warn(
-        { err, requestId, hint: CHECK_DISK },
+        { err, signatures: records.length, hint: CHECK_DISK },
         'failed to store signature; a repeated request will be signed again',
       );
     }

@@ -1,0 +1,130 @@
+/**
+ * The format of packs of signing results. A pack only stores and transports results. Each stays the
+ * record that its author signed, and reads of its address return it in an ordinary candidate set.
+ *
+ * ```
+ * key     /ucxl/p/<time>.<author>.<number of results>.<SHA-256 of the value, in base32>
+ * value   the author's envelope around {v: 1, timeMs, ids: [series id], records: [bytes]}
+ * ```
+ *
+ * The key has all that quotas and eviction need, so a corrupt pack is still accounted for. The
+ * time only keeps new packs next to each other, so that LevelDB rarely rewrites the old ones.
+ * @module
+ */
+import { z } from 'zod';
+import { BoundedMap } from '../../base/bounded-map.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { equalBytes, sha256, toBase32 } from '../../base/bytes.ts';
+import { decode, encode, field } from '../../base/codec.ts';
+import { openEnvelope, readStoredEnvelope } from '../../base/envelope.ts';
+import { BzzzError, isBadMessage } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Signer } from '../../base/ports.ts';
+import { type Namespace, PACKS, type PackEntry } from '../../dht/store.ts';
+import { openResult, resultAddress } from '../../mpc/protocols/sign/machine/result.ts';
+import type { ResultToPublish } from '../../mpc/runtime/ports.ts';
+import type { RosterView } from '../../roster/types.ts';
+import { seriesId } from '../../ucxl/address.ts';
+import { NAMESPACES } from '../../ucxl/namespaces.ts';
+import { encodeCandidates, type RecordRules } from '../../ucxl/records.ts';
+
+/** A smaller pack would take more memory than its results do as single records. */
+export const MIN_PACKED = 4;
+
+export type PackCluster = Pick<RosterView, 'clusterId' | 'clusterName'>;
+
+const domainOf = ({ clusterId }: PackCluster): string => `bzzz/${clusterId}/mpc/pack/1`;
+
+const schema = z
+  .strictObject({
+    v: z.literal(1),
+    timeMs: field.uint,
+    ids: z.array(z.string().length(52)).min(MIN_PACKED).max(LIMITS.packedResults),
+    records: z.array(field.bytesUpTo(LIMITS.candidateBytes)),
+  })
+  .refine(({ ids, records }) => ids.length === records.length, 'expected one record for each ID');
+
+interface Pack {
+  readonly v: 1;
+  readonly timeMs: number;
+  readonly ids: readonly string[];
+  readonly records: readonly Uint8Array[];
+}
+
+/** @throws BAD_MESSAGE. */
+export const decodePack = (payload: Uint8Array): Pack =>
+  decode('pack', schema, payload, LIMITS.recordBytes);
+
+const suffixOf = (author: PeerId, { timeMs, ids }: Pack, value: Uint8Array): string =>
+  `${timeMs}.${author}.${ids.length}.${toBase32(sha256(value))}`;
+
+export function signPack(
+  results: readonly Pick<ResultToPublish, 'id' | 'record'>[],
+  cluster: PackCluster,
+  signer: Signer,
+  timeMs: number,
+): { readonly suffix: string; readonly value: Uint8Array } {
+  const [ids, records] = [results.map(({ id }) => id), results.map(({ record }) => record)];
+  const pack: Pack = { v: 1, timeMs: Math.floor(timeMs), ids, records };
+  const value = signer.seal(domainOf(cluster), encode(pack));
+  return { suffix: suffixOf(signer.peerId, pack, value), value };
+}
+
+export function packNamespace(
+  cluster: PackCluster,
+  rules: Pick<RecordRules, 'isKnown'>,
+): Namespace {
+  /** The journal, the datastore and the replication each validate a new pack. */
+  const verified = new BoundedMap<string, Uint8Array>(4);
+  return {
+    name: PACKS,
+    maxBytes: LIMITS.recordBytes,
+    validate(suffix, value) {
+      const known = verified.get(suffix);
+      if (known !== undefined && equalBytes(known, value)) return;
+      const { signer, payload } = openEnvelope(domainOf(cluster), value);
+      if (!rules.isKnown(signer))
+        throw new BzzzError('BAD_MESSAGE', `the pack is signed by ${signer}, which is no member`);
+      if (suffix !== suffixOf(signer, decodePack(payload), value))
+        throw new BzzzError('BAD_MESSAGE', 'the pack does not match its key');
+      verified.set(suffix, new Uint8Array(value));
+    },
+    // Valid packs with the same key are equal.
+    merge: (_suffix, a) => a,
+    writers: (suffix) => suffix.split('.').slice(1, 2) as PeerId[],
+    isEvictable: true,
+    packing: {
+      of: NAMESPACES.perAuthor,
+      count: (suffix) => Number(suffix.split('.')[2]) || 1,
+      contents: (value) => unlessInvalid(() => contentsOf(value)),
+      unpack: (entry) =>
+        rules.isKnown(entry.writer) ? unlessInvalid(() => candidateSet(entry, cluster)) : undefined,
+    },
+  };
+}
+
+function contentsOf(value: Uint8Array): ReadonlyMap<string, Uint8Array> {
+  const { ids, records } = decodePack(readStoredEnvelope('', value).payload);
+  return new Map(ids.map((id, i) => [id, records[i] as Uint8Array]));
+}
+
+/** Returns undefined if the result has another author or address. @throws BAD_MESSAGE. */
+function candidateSet(
+  { writer, suffix, body }: PackEntry,
+  { clusterId, clusterName }: PackCluster,
+): Uint8Array | undefined {
+  const { author, record } = openResult(body, clusterId);
+  const address = resultAddress(clusterName, record.requestId);
+  const isInPlace = author === writer && seriesId(address) === suffix;
+  return isInPlace ? encodeCandidates(address, [{ author, body }]) : undefined;
+}
+
+/** Any member can pack any bytes, and a read skips those that are invalid. */
+function unlessInvalid<T>(open: () => T): T | undefined {
+  try {
+    return open();
+  } catch (thrown) {
+    if (!isBadMessage(thrown)) throw thrown;
+    return undefined;
+  }
+}
