@@ -4,10 +4,11 @@ import type { VersionId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { rowKeys } from '../../../src/ucxl/versions/store/rows.ts';
-import { signVersion } from '../../../src/ucxl/versions/store/version.ts';
+import { signVersion, type Version } from '../../../src/ucxl/versions/store/version.ts';
 import { Backlog } from '../../../src/ucxl/versions/sync/backlog.ts';
 import {
   decodeGetRequest,
+  decodeListRequest,
   decodePushResponse,
   encodePush,
   TOPICS,
@@ -104,6 +105,26 @@ describe('a corrupt version', () => {
 });
 
 const passTime = (lan: TestLan, ms: number) => lan.runUntilSettled(pause(lan.clock, ms));
+
+it('a sync during writes lists only the range of a version that the feed has not delivered', async () => {
+  const lan = new TestLan();
+  const [a, b] = [await lan.add('a'), await lan.add('b')];
+  const lost = await putAlone(lan, a, 'lost');
+  await b.store.saveCursor(a.signer.peerId, { life: a.store.incarnation, n: a.store.end });
+  let inFlight: Version[] = [];
+  const listed: string[] = [];
+  for (const topic of [TOPICS.feed, TOPICS.ids]) {
+    lan.override(a, topic, (honest) => async (from, body) => {
+      if (topic === TOPICS.ids) listed.push(...decodeListRequest(body).bytes);
+      await a.store.add(inFlight);
+      inFlight = [await putAlone(lan, b, 'new', `${PAGE}/${b.store.end}`)];
+      return honest(from, body);
+    });
+  }
+  await follow(b, a);
+  expect(listed).toEqual([lost.id.slice(0, 2)]);
+  expect(await b.store.has(lost.id)).toBe(true);
+});
 
 it('a version that reached only some hosts spreads soon after its author dies', async () => {
   const lan = new TestLan();

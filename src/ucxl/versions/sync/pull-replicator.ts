@@ -61,6 +61,8 @@ interface Batch {
 
 /** A comparison of ids stops after this many unknown ids. The next comparison finds the rest. */
 const MAX_COMPARED = 4 * MAX_IDS;
+/** How often a host that is receiving writes requests the digests before it compares ids. */
+const BUSY_SAMPLES = 16;
 /** Size of the cache of rejected versions. An evicted entry only costs another fetch. */
 const MAX_REJECTED = 16_384;
 
@@ -145,6 +147,7 @@ export class PullReplicator {
       const isAhead = ahead?.generation === generation;
       const cursor = isAhead ? ahead.cursor : await store.cursorFor(peer);
       const checkpoint = (await store.checkpointOf(peer)) ?? new Uint8Array();
+      const endBefore = store.end;
       const feed = await client.feed(cursor, store.hash, checkpoint);
       await this.#checkPushed(client, feed.hash);
       const { life, end, ids } = feed;
@@ -178,7 +181,7 @@ export class PullReplicator {
       const mayCompare = feed.isDropping !== true && !store.drops.isBehind;
       if (!isComplete) await this.#reconcile(client, feed.hash);
       else if (isEnd && unknown.length === 0 && mayCompare)
-        isComplete = await this.#reconcile(client, feed.hash);
+        isComplete = await this.#reconcile(client, feed.hash, endBefore);
       // If parents were missing, restart from offset 0: a feed lists parents before children.
       await store.saveCursor(peer, { life, n: isComplete ? next : 0 }, feed.checkpoint);
       if (isEnd || !isComplete) return isComplete;
@@ -296,14 +299,26 @@ export class PullReplicator {
 
   /**
    * Compares range digests, and fetches versions that the feed did not deliver.
+   * @param endBefore the end of this host's feed when it asked for `hash`.
    * @returns false if a parent is missing.
    */
-  async #reconcile(client: VersionSyncClient, hash: Uint8Array): Promise<boolean> {
+  async #reconcile(
+    client: VersionSyncClient,
+    hash: Uint8Array,
+    endBefore?: number,
+  ): Promise<boolean> {
     const { store } = this.#deps;
     const feed = this.#feedOf(client);
     const hashes = `${toHex(hash)}/${toHex(store.hash)}/${store.gate.declined}`;
     if (this.#compared.get(feed) === hashes) return true;
-    const bytes = differingRanges(await client.digests(), store.digests);
+    let bytes = differingRanges(await client.digests(), store.digests);
+    // Every write in flight makes a range differ, and listing a range reads 1/256 of all ids. Only
+    // a range that differs in every sample can lack a version that is not on its way.
+    const isBusy = endBefore !== undefined && endBefore !== store.end;
+    for (let sample = 1; isBusy && sample < BUSY_SAMPLES && bytes.length > 0; sample++) {
+      const differing = new Set(differingRanges(await client.digests(), store.digests));
+      bytes = bytes.filter((byte) => differing.has(byte));
+    }
     if (bytes.length === 0) return true;
     const unknown: VersionId[] = [];
     let after: VersionId | undefined;
