@@ -100,8 +100,8 @@ it('a small write takes one message and one commit of 13 rows per host, and no l
   const latest = ['read a', 'read A'];
   const stored = [...latest, 'read R', 'read k', 'commit R a b c f h i k m o s total u'];
   expect(logs).toEqual({
-    a: ['read m', ...latest, 'read m', 'read i', ...stored],
-    b: ['read i', 'read m', ...stored],
+    a: ['read m', ...latest, 'read m', ...stored],
+    b: stored,
   });
   expect(sizes).toEqual([1]);
 });

@@ -99,13 +99,16 @@ export async function admit(
   n: number,
   context: AdmissionContext,
 ): Promise<Admission> {
-  if ((await batch.get(rowKeys.id(version.id))) !== undefined) return { state: 'known' };
   const address = tryParseAddress(version.at);
   if (address === undefined)
     return refused(`version from ${version.author} has an invalid address`);
   const { histories } = context;
-  const { floor } = await histories.of(version.at);
   const latest = await loadLatest(batch, address);
+  // In a large database, looking up a missing row opens several tables. The index rules most out.
+  if (latest === undefined) histories.noteNew(version.at);
+  else if (version.seq <= latest.seq && (await batch.get(rowKeys.id(version.id))) !== undefined)
+    return { state: 'known' };
+  const { floor } = await histories.of(version.at);
   const isCovered = !version.isCompaction && isDroppable(floor, version, latest?.seq ?? 0);
   const stated = mergeFloors(floor, version.floor);
   const report = context.reportedFloor(version.at);
@@ -294,7 +297,7 @@ class Insertion {
     const { floor } = await this.#context.histories.of(version.at);
     // Only a purge marker is stored although it is covered.
     const isCovered = version.seq < (latest?.seq ?? 0) && covers(floor, version);
-    const isHead = (await this.#addToDuplicates()) && !isCovered;
+    const isHead = (await this.#addToDuplicates(latest)) && !isCovered;
     if (isHead) {
       batch.put(rowKeys.head(this.#sid, version), offset);
       this.#headDelta++;
@@ -311,12 +314,12 @@ class Insertion {
    * Adds the new version to its set of duplicates.
    * @returns whether it is a head: no duplicate outranks it, and none has a child.
    */
-  async #addToDuplicates(): Promise<boolean> {
+  async #addToDuplicates(latest: LatestRow | undefined): Promise<boolean> {
     const { id, seq, request } = this.#version;
     if (request === undefined) return true;
     const batch = this.#batch;
     await indexRequest(batch, this.#version, (id) => this.#context.version(id));
-    const copies = await loadCopies(batch, this.#version);
+    const copies = latest === undefined ? [] : await loadCopies(batch, this.#version);
     saveCopies(batch, this.#version, [...copies, { id, seq, named: false }]);
     const [highest] = copies;
     this.#copyOf = highest;

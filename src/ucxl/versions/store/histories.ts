@@ -54,7 +54,10 @@ export const readHistoryRow = (row: Uint8Array): History =>
 
 export async function loadHistory(rows: Pick<KeyValue, 'get'>, at: string): Promise<History> {
   const row = await rows.get(rowKeys.summary(seriesId(at)));
-  if (row !== undefined) return readHistoryRow(row);
+  return row === undefined ? emptyHistory(at) : readHistoryRow(row);
+}
+
+function emptyHistory(at: string): History {
   const marks = { swept: 0, forgotten: 0, missedUpTo: 0 };
   return { at, ...NO_SIZE, ...marks, versions: 0, seen: [], compactions: [] };
 }
@@ -74,6 +77,11 @@ export class HistoryChanges {
     const history = this.#histories.get(at) ?? (await loadHistory(this.#batch, at));
     this.#histories.set(at, history);
     return history;
+  }
+
+  /** Saves the read of the row of an address that is known to have no version. */
+  noteNew(at: string): void {
+    this.#histories.getOrInsertComputed(at, emptyHistory);
   }
 
   /** Like `of`, for a caller that changes the result. */
