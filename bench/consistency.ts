@@ -19,7 +19,8 @@
  *
  *     --against NAME   `release`, `etcd` or `both`; each takes about three minutes (both)
  *     --only ROW,...   the rows to measure (all of that reference)
- *     --old PATH       a built checkout of the release (built from the git history)
+ *     --old PATH,...   built checkouts of releases (the previous one, built from the git history).
+ *                      All take turns, and each is compared with those after it.
  *     --rounds N       turns of each side (12)
  *     --requests N     writes or signatures per turn; more for reads and for 16 clients (48)
  *     --results N      signing results in each store (10000)
@@ -28,6 +29,7 @@
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -122,7 +124,7 @@ const inParallel = (clients: number, work: (client: number) => Promise<void>): P
 /** CPU time is sampled once per round, so that it includes the work that a turn has deferred. */
 async function measure<S extends Side>(
   [row, request]: readonly [string, Request<S>],
-  sides: readonly [ours: S, reference: S],
+  sides: readonly S[],
   clients: number,
 ): Promise<void> {
   const factor =
@@ -149,16 +151,19 @@ async function measure<S extends Side>(
   });
   await sleep(DEFERRED_MS);
   cpu.next(perClient * clients);
-  const compare = (samplesOf: (side: S) => readonly number[]) => ({
-    ...Object.fromEntries(sides.map((side) => [side.name, round(mean(samplesOf(side)))])),
-    ...ratioOfMeans(samplesOf(sides[0]), samplesOf(sides[1])),
-  });
-  report('consistency', {
-    row,
-    clients,
-    cpu_ms: compare(({ name }) => cpu.samples.get(name)!),
-    latency_ms: compare((side) => latencies.get(side)!),
-  });
+  const pairs = sides.flatMap((one, i) => sides.slice(i + 1).map((other) => [one, other] as const));
+  for (const pair of pairs) {
+    const compare = (samplesOf: (side: S) => readonly number[]) => ({
+      ...Object.fromEntries(pair.map((side) => [side.name, round(mean(samplesOf(side)))])),
+      ...ratioOfMeans(samplesOf(pair[0]), samplesOf(pair[1])),
+    });
+    report('consistency', {
+      row,
+      clients,
+      cpu_ms: compare(({ name }) => cpu.samples.get(name)!),
+      latency_ms: compare((side) => latencies.get(side)!),
+    });
+  }
 }
 
 const storeFiles = (side: Side): Promise<unknown> =>
@@ -184,14 +189,16 @@ async function prepare(
 
 async function compareWithRelease(): Promise<void> {
   const rows = select(RELEASE_ROWS);
-  const program =
-    values.old === undefined ? openOldRelease().program : resolve(values.old, 'bin/bzzz');
+  const releases = values.old?.split(',').map((checkout) => ({
+    name: JSON.parse(readFileSync(resolve(checkout, 'package.json'), 'utf8')).version as string,
+    program: resolve(checkout, 'bin/bzzz'),
+  })) ?? [{ name: 'release', program: openOldRelease().program }];
   await using cleanup = new AsyncDisposableStack();
-  const release = await prepare(cleanup, 'release', program);
-  const ours = await prepare(cleanup, OURS, bzzzPath);
-  await Promise.all([ours.restart(), release.restart()]);
+  const sides = [await prepare(cleanup, OURS, bzzzPath)];
+  for (const { name, program } of releases) sides.push(await prepare(cleanup, name, program));
+  await Promise.all(sides.map((side) => side.restart()));
   await sleep(settleMs);
-  for (const row of rows) await measure(row, [ours, release], 1);
+  for (const row of rows) await measure(row, sides, 1);
 }
 
 async function compareWithEtcd(): Promise<void> {
