@@ -5,7 +5,7 @@
  * read it back. For a signing result, that costs more than the signature. Here the records that are
  * offered to one member at the same time share one request. The member stores them under the same
  * rules and quotas as a `PUT_VALUE`, and responds with the values that it reads back. A pack fills
- * a batch by itself.
+ * a batch by itself. It cannot differ from the one sent, so an empty value confirms it.
  *
  * A batch is only a shortcut: `Replicas` uses kad-dht for every record that no batch confirms.
  * @module
@@ -28,8 +28,11 @@ export const BATCH_RECORDS = 32;
 /** A signing result takes under 1 KiB for each host that signed its record. */
 export const BATCH_VALUE_BYTES = 4_096;
 
-const value = field.bytesUpTo(LIMITS.recordBytes);
-const record = wireObject({ key: field.bytesUpTo(MAX_KEY_BYTES), value, ageMs: field.uint });
+const record = wireObject({
+  key: field.bytesUpTo(MAX_KEY_BYTES),
+  value: field.bytesUpTo(LIMITS.recordBytes),
+  ageMs: field.uint,
+});
 
 export const storeRpc = rpc(
   TOPIC,
@@ -41,7 +44,10 @@ export const storeRpc = rpc(
   // The values are in the order of the request. A rejected or oversized one is null.
   messageCodec<{ readonly v: 1; readonly values: readonly (Uint8Array | null)[] }>(
     'replica batch response',
-    wireObject({ v: z.literal(1), values: z.array(value.nullable()).max(BATCH_RECORDS) }),
+    wireObject({
+      v: z.literal(1),
+      values: z.array(field.bytesUpTo(BATCH_VALUE_BYTES).nullable()).max(BATCH_RECORDS),
+    }),
     TOPIC_BUDGETS[TOPIC].response.bytes,
   ),
 );
@@ -82,8 +88,11 @@ export class ReplicaBatches {
    * sent in a batch, the member rejected it, or the request failed.
    */
   async offer(peer: PeerId, record: OutgoingRecord, extraMs = 0): Promise<Uint8Array | undefined> {
-    if (this.#deps.rules.find(record.key)?.namespace.packing !== undefined)
-      return new Promise((resolve) => void this.#send(peer, [{ record, resolve }], extraMs));
+    if (this.#deps.rules.find(record.key)?.namespace.packing !== undefined) {
+      const { promise, resolve } = Promise.withResolvers<Uint8Array | undefined>();
+      await this.#send(peer, [{ record, resolve }], extraMs);
+      return (await promise)?.length === 0 ? record.value : undefined;
+    }
     if (record.value.length > BATCH_VALUE_BYTES) return undefined;
     return new Promise((resolve) => this.#batchFor(peer).push({ record, resolve }));
   }
@@ -119,9 +128,9 @@ export class ReplicaBatches {
     // A batch is validated in one turn of the event loop. Other records, such as key certificates,
     // take too long for that.
     const namespace = rules.find(key)?.namespace;
-    const maxBytes = namespace?.packing === undefined ? BATCH_VALUE_BYTES : namespace.maxBytes;
-    if (namespace?.isEvictable !== true || value.length > maxBytes) return null;
-    const held = await datastore.stored(key);
+    const isPack = namespace?.packing !== undefined;
+    if (!namespace?.isEvictable || (!isPack && value.length > BATCH_VALUE_BYTES)) return null;
+    const held = isPack ? undefined : await datastore.stored(key);
     if (held !== undefined && equalBytes(held, value)) return held;
     try {
       await datastore.sentBy(from, () => datastore.store(key, value), Math.min(ageMs, MAX_AGE_MS));
@@ -131,6 +140,8 @@ export class ReplicaBatches {
       return null;
     }
     const readBack = await datastore.stored(key);
-    return readBack !== undefined && readBack.length <= maxBytes ? readBack : null;
+    if (isPack)
+      return readBack !== undefined && equalBytes(readBack, value) ? new Uint8Array() : null;
+    return readBack !== undefined && readBack.length <= BATCH_VALUE_BYTES ? readBack : null;
   }
 }

@@ -4,8 +4,11 @@
  *
  * ```
  * key     /ucxl/p/<time>.<author>.<number of results>.<SHA-256 of the value, in base32>
- * value   the author's envelope around {v: 1, timeMs, ids: [series id], records: [bytes]}
+ * value   the author's envelope around {v: 1, timeMs, sizes, ids, records}
  * ```
+ *
+ * `ids` concatenates the series IDs of the results in ASCII, and `records` their records, whose
+ * lengths are in `sizes`. A replica thus decodes a pack without copying each record.
  *
  * The key has all that quotas and eviction need, so a corrupt pack is still accounted for. The
  * time only keeps new packs next to each other, so that LevelDB rarely rewrites the old ones.
@@ -35,28 +38,31 @@ export type PackCluster = Pick<RosterView, 'clusterId' | 'clusterName'>;
 
 const domainOf = ({ clusterId }: PackCluster): string => `bzzz/${clusterId}/mpc/pack/1`;
 
+const ID_BYTES = 52;
+
 const schema = z
   .strictObject({
     v: z.literal(1),
     timeMs: field.uint,
-    ids: z.array(z.string().length(52)).min(MIN_PACKED).max(LIMITS.packedResults),
-    records: z.array(field.bytesUpTo(LIMITS.candidateBytes)),
+    sizes: z.array(field.uint.max(LIMITS.candidateBytes)).min(MIN_PACKED).max(LIMITS.packedResults),
+    ids: field.bytesUpTo(LIMITS.recordBytes),
+    records: field.bytesUpTo(LIMITS.recordBytes),
   })
-  .refine(({ ids, records }) => ids.length === records.length, 'expected one record for each ID');
+  .refine(
+    ({ sizes, ids, records }) =>
+      ids.length === sizes.length * ID_BYTES &&
+      records.length === sizes.reduce((sum, size) => sum + size, 0),
+    'expected an ID and a record for each size',
+  );
 
-interface Pack {
-  readonly v: 1;
-  readonly timeMs: number;
-  readonly ids: readonly string[];
-  readonly records: readonly Uint8Array[];
-}
+type Pack = z.infer<typeof schema>;
 
 /** @throws BAD_MESSAGE. */
-export const decodePack = (payload: Uint8Array): Pack =>
+const decodePack = (payload: Uint8Array): Pack =>
   decode('pack', schema, payload, LIMITS.recordBytes);
 
-const suffixOf = (author: PeerId, { timeMs, ids }: Pack, value: Uint8Array): string =>
-  `${timeMs}.${author}.${ids.length}.${toBase32(sha256(value))}`;
+const suffixOf = (author: PeerId, { timeMs, sizes }: Pack, value: Uint8Array): string =>
+  `${timeMs}.${author}.${sizes.length}.${toBase32(sha256(value))}`;
 
 export function signPack(
   results: readonly Pick<ResultToPublish, 'id' | 'record'>[],
@@ -64,8 +70,13 @@ export function signPack(
   signer: Signer,
   timeMs: number,
 ): { readonly suffix: string; readonly value: Uint8Array } {
-  const [ids, records] = [results.map(({ id }) => id), results.map(({ record }) => record)];
-  const pack: Pack = { v: 1, timeMs: Math.floor(timeMs), ids, records };
+  const pack: Pack = {
+    v: 1,
+    timeMs: Math.floor(timeMs),
+    sizes: results.map(({ record }) => record.length),
+    ids: Buffer.from(results.map(({ id }) => id).join(''), 'latin1'),
+    records: Buffer.concat(results.map(({ record }) => record)),
+  };
   const value = signer.seal(domainOf(cluster), encode(pack));
   return { suffix: suffixOf(signer.peerId, pack, value), value };
 }
@@ -103,9 +114,18 @@ export function packNamespace(
   };
 }
 
-function contentsOf(value: Uint8Array): ReadonlyMap<string, Uint8Array> {
-  const { ids, records } = decodePack(readStoredEnvelope('', value).payload);
-  return new Map(ids.map((id, i) => [id, records[i] as Uint8Array]));
+/** Returns a pack's records by their IDs, without verifying anything. @throws BAD_MESSAGE. */
+export function contentsOf(value: Uint8Array): ReadonlyMap<string, Uint8Array> {
+  const { sizes, ids, records } = decodePack(readStoredEnvelope('', value).payload);
+  const text = Buffer.from(ids);
+  const contents = new Map<string, Uint8Array>();
+  let at = 0;
+  for (const [i, size] of sizes.entries()) {
+    const id = text.toString('latin1', i * ID_BYTES, (i + 1) * ID_BYTES);
+    contents.set(id, records.subarray(at, at + size));
+    at += size;
+  }
+  return contents;
 }
 
 /** Returns undefined if the result has another author or address. @throws BAD_MESSAGE. */

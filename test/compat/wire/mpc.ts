@@ -66,7 +66,7 @@ import type {
   ReshareProposal,
   SignProposal,
 } from '../../../src/mpc/types.ts';
-import { decodePack, signPack } from '../../../src/node/records/pack-format.ts';
+import { contentsOf, signPack } from '../../../src/node/records/pack-format.ts';
 import { OFFER, OFFER_BYTES } from '../../../src/threshold/dkls/base-ot.ts';
 import type { Layout } from '../../../src/threshold/dkls/bytes.ts';
 import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../src/threshold/dkls/signer.ts';
@@ -838,17 +838,9 @@ export const payloads: Record<string, Samples> = {
       (packed) => openResult(signing.unpackResult(packed)!, clusterId).record,
     ),
     'pack of results': sample(
-      {
-        v: 1,
-        timeMs: 9,
-        ids: [...'abcd'].map((c) => c.repeat(52)),
-        records: [1, 2, 3, 4].map((n) => bytes(n)),
-      },
-      ({ timeMs, ids, records }) => {
-        const results = ids.map((id, i) => ({ id, record: records[i]! }));
-        return signPack(results, { clusterId, clusterName: 'lab' }, ada, timeMs).value;
-      },
-      (value) => decodePack(openEnvelope(`bzzz/${clusterId}/mpc/pack/1`, value).payload),
+      [...'abcd'].map((letter, i) => ({ id: letter.repeat(52), record: bytes(i + 1) })),
+      (results) => signPack(results, { clusterId, clusterName: 'lab' }, ada, 9).value,
+      (value) => [...contentsOf(value)].map(([id, record]) => ({ id, record })),
     ),
     'result, ECDSA': sample(
       {

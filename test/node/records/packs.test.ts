@@ -1,5 +1,5 @@
 /** Packs of signing results, on real record stores that are connected over loopback. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -217,6 +217,21 @@ describe('packed results', () => {
     const expected = sorted([sorted([first, ...again])[0]!, other]).map(({ record }) => record);
     for (const host of hosts) expect(await host.local.read(first.address)).toEqual(expected);
   });
+});
+
+it('a member that was offline gets a pack, and the retries do not resend it to others', async () => {
+  const [ada, ben, cyd] = await three();
+  const results = batch(ada, 'a');
+  old.add(cyd.id);
+  offline.add(cyd.id);
+  const received = vi.spyOn(ben.datastore, 'sentBy');
+  await ada.store.start();
+  await ada.packs.publish(results);
+  expect(await cyd.packs.missing(results)).toEqual(results);
+  old.delete(cyd.id);
+  await until(() => ada.store.backlog === 0);
+  expect(await cyd.packs.missing(results)).toEqual([]);
+  expect(received).toHaveBeenCalledOnce();
 });
 
 describe('a full store', () => {
