@@ -92,6 +92,18 @@ describe.skipIf(missing !== undefined)('the results of a burst of signatures', (
     }
   }, 300_000);
 
+  it('are readable on an old host that was offline, although the others packed them', async () => {
+    await oldHost.kill('SIGTERM');
+    const signed = await signAll(author, messages('packed', BURST));
+    await replicatedTo([newHost], signed);
+    await oldHost.start();
+    await cluster.meshed();
+    for (const { address, signature } of signed) {
+      const path = `/v1/results?address=${encodeURIComponent(String(address))}`;
+      expect(await until(path, () => oldHost.get(path), TIMEOUT_MS)).toMatchObject({ signature });
+    }
+  }, 300_000);
+
   it('P2, S6: reach them after their author is killed and restarted', async () => {
     const all = messages('b', BURST);
     const signed = await signAll(author, all);
