@@ -161,11 +161,11 @@ export const ALWAYS_RETRIED: readonly string[] = ${JSON.stringify(safe.map(([rou
 /** The API agent cannot import the operations, because the client package has no daemon. */
 function bindings(): readonly [path: string, text: string] {
   const rows = ALL_ROUTES.flatMap((route) => {
-    const { name, operation, envelope } = route;
+    const { name, operation } = route;
     const binding = JSON.stringify({
       body: operation.binary ?? (operation.body && 'json'),
       status: 'status' in route && route.status !== 200 ? route.status : undefined,
-      envelope,
+      envelope: 'envelope' in route ? route.envelope : undefined,
       isEventStream: 'isEventStream' in route || undefined,
     });
     return binding === '{}' ? [] : `'${name.replaceAll(/:(\w+)/g, '{$1}')}': ${binding},`;

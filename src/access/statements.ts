@@ -29,23 +29,29 @@ export interface Login {
   readonly expires: number;
 }
 
+export interface RequestedSignature {
+  /** Set if the user selected the key by its public key, as ssh does. */
+  readonly publicKey?: Uint8Array;
+  /** SHA-256 of the message. */
+  readonly messageHash: Uint8Array;
+  /** The hash and the derivation path, as in the API. */
+  readonly hash?: string;
+  readonly path?: string;
+  /** The note for approvers, which the API calls `meta`. */
+  readonly note?: string;
+}
+
 /**
  * The operation that a user requests. A client derives it from its own input, and needs nothing
  * from the host, which could lie. `key` is the key's name or ID, as the user typed it.
  */
 export type Subject =
+  | ({ readonly action: 'sign'; readonly key: string } & RequestedSignature)
+  /** Covers each of its items, and can get no approvals. Only hosts with the tag `sign-lists/1` read it. */
   | {
-      readonly action: 'sign';
+      readonly action: 'sign-list';
       readonly key: string;
-      /** Set if the user selected the key by its public key, as ssh does. */
-      readonly publicKey?: Uint8Array;
-      /** SHA-256 of the message. */
-      readonly messageHash: Uint8Array;
-      /** The hash and the derivation path, as in the API. */
-      readonly hash?: string;
-      readonly path?: string;
-      /** The note for approvers, which the API calls `meta`. */
-      readonly note?: string;
+      readonly items: readonly RequestedSignature[];
     }
   /** Revokes certificates of a managed CA. */
   | {

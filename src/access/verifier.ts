@@ -6,6 +6,7 @@
 
 import { type KeyObject, verify } from 'node:crypto';
 import { z } from 'zod';
+import { BATCH_REQUESTS } from '../base/batches.ts';
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { ClusterId } from '../base/brands.ts';
 import { taggedHashHex } from '../base/bytes.ts';
@@ -46,15 +47,20 @@ const proof = z.discriminatedUnion('type', [
   }),
 ]);
 
+const signature = z.strictObject({
+  publicKey: field.bytesUpTo(64).exactOptional(),
+  messageHash: bytes32,
+  hash: field.text(64).exactOptional(),
+  path: field.text(256).exactOptional(),
+  note: field.text(LIMITS.metaBytes).exactOptional(),
+});
+
 const subject = z.discriminatedUnion('action', [
+  signature.extend({ action: z.literal('sign'), key: field.text(64) }),
   z.strictObject({
-    action: z.literal('sign'),
+    action: z.literal('sign-list'),
     key: field.text(64),
-    publicKey: field.bytesUpTo(64).exactOptional(),
-    messageHash: bytes32,
-    hash: field.text(64).exactOptional(),
-    path: field.text(256).exactOptional(),
-    note: field.text(LIMITS.metaBytes).exactOptional(),
+    items: z.array(signature).min(1).max(BATCH_REQUESTS),
   }),
   z.strictObject({
     action: z.literal('revoke'),

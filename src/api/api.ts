@@ -44,6 +44,7 @@ export interface ApiRequest extends MeteredRequest {
   readonly query?: Readonly<Record<string, string>>;
   readonly idempotencyKey?: string | undefined;
   readonly onProgress?: Call['onProgress'];
+  readonly batch?: Call['batch'];
   /** Throws if the request is malformed in the front end's protocol. Runs after the scope check. */
   checkSyntax?(): void | Promise<void>;
   /**
@@ -51,7 +52,7 @@ export interface ApiRequest extends MeteredRequest {
    * body, and only after the scope check, so an unauthorized client cannot make the daemon buffer a
    * body.
    */
-  readBody?(): Promise<RequestBody>;
+  readBody?(): RequestBody | Promise<RequestBody>;
   /**
    * Reads the structured body of a refused request, with a short timeout. The audit event takes the
    * name of the signing key from it. Must not reject.
@@ -116,6 +117,7 @@ export class Api {
         return response;
       } catch (thrown) {
         const error = toBzzzError(thrown);
+        if (error.details.alone === true) throw error;
         const rawBody = await bodyForAudit(operation, request, progress);
         const keyId = progress.call
           ? undefined
@@ -173,6 +175,7 @@ export class Api {
       stream: stream && token ? abortable(stream, token.ended) : stream,
       streamBytes,
       onProgress: request.onProgress,
+      batch: request.batch,
       idempotencyKey: operation.retry === 'with-key' ? request.idempotencyKey : undefined,
       ...(REQUESTED.includes(operation.audit?.action ?? '') && {
         operationId: operationIdOf(value, request.query, request.identity?.operationId),

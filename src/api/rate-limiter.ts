@@ -27,6 +27,8 @@ export interface MeteredRequest {
    * `bytes` is the size of the request, which is charged in advance.
    */
   readonly throttle?: { readonly bytes: number };
+  /** Set for the requests of a batch. The batch has waited for its sender's turn, so they start together. */
+  readonly batch?: object | undefined;
   /**
    * Registers a listener that is called when the response ends, with the number of transferred
    * bytes that have not been charged yet.
@@ -62,7 +64,7 @@ export class ApiRateLimiter {
       else await this.#chargeAndWait(charged, throttle.bytes, signal);
     }
     request.onTransferred?.((bytes) => this.#meter.chargeMore(account, measureBytes(bytes)));
-    await this.#meter.schedule(sender);
+    if (request.batch === undefined) await this.#meter.schedule(sender);
   }
 
   #chargeOrRefuse(account: Account): void {

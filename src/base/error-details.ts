@@ -14,6 +14,8 @@ type ClientDetails = {
   readonly silent?: boolean | readonly string[];
   /** True if the call ended in the client's own queue. */
   readonly queued?: boolean;
+  /** The request was refused only because it was part of a batch. */
+  readonly alone?: boolean;
   /** False if this attempt of a write was refused before anything was stored. */
   readonly stored?: false;
   /** The number of versions that conflict with the latest one. */

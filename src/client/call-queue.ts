@@ -5,13 +5,16 @@
  *   as `BUSY` or outlasts its deadline, so that the next calls wait here, where they cost the host nothing.
  * - The queue is an adaptive LIFO (Maurer, "Fail at Scale", 2015). It is FIFO until calls expire.
  *   Every call would then start just before its deadline, so the newest goes first.
+ * - A *rider* is a call in a batch that needs no connection of its own. It counts as a fraction of a call.
  * @module
  */
 import type { Cancel, Clock } from '../base/ports.ts';
+import { MAX_RUNNING } from './lanes.ts';
 import { onAbort } from './signals.ts';
 
 const FIRST_LIMIT = 16;
 const MIN_LIMIT = 2;
+const RIDER_WEIGHT = 1 / 8;
 /** The limit grows by one in this time. */
 const GROWTH_MS = 1_000;
 /** How long the queue stays LIFO after a call has expired. */
@@ -23,8 +26,8 @@ export interface QueueOptions {
   readonly maxLimit: number;
   /** If false, the limit is always `maxLimit`. */
   readonly isAdaptive: boolean;
-  /** A further condition for starting a call while this many are running. */
-  readonly hasRoom?: ((running: number) => boolean) | undefined;
+  /** A further condition for starting a call while others are running. */
+  readonly hasRoom?: ((queue: CallQueue) => boolean) | undefined;
   /** If it throws, the oldest call fails with that error. */
   readonly onStall: () => void;
 }
@@ -54,6 +57,7 @@ export class CallQueue {
   readonly #options: QueueOptions;
   readonly #clock: Clock;
   #running = 0;
+  #riders = 0;
   #oldest: Waiter | undefined;
   #newest: Waiter | undefined;
   /** The limit at its last decrease. */
@@ -72,6 +76,11 @@ export class CallQueue {
 
   get running(): number {
     return this.#running;
+  }
+
+  /** The running calls as the limit counts them. */
+  get weight(): number {
+    return this.#running - this.#riders * (1 - RIDER_WEIGHT);
   }
 
   get hasWaiting(): boolean {
@@ -131,14 +140,22 @@ export class CallQueue {
   }
 
   /** Frees a slot. Call it exactly once for each. */
-  leave(): void {
+  leave(isRider = false): void {
     this.#running--;
+    if (isRider) this.#riders--;
+    this.#startWaiting();
+  }
+
+  /** Records that a running call has become a rider, or has ceased to be one. */
+  ride(isRider: boolean): void {
+    this.#riders += isRider ? 1 : -1;
     this.#startWaiting();
   }
 
   get #hasRoom(): boolean {
-    const running = this.#running;
-    return running === 0 || (running < this.#limit && this.#options.hasRoom?.(running) !== false);
+    if (this.#running === 0) return true;
+    const isBelowLimit = this.#running < MAX_RUNNING && this.weight < this.#limit;
+    return isBelowLimit && this.#options.hasRoom?.(this) !== false;
   }
 
   get #limit(): number {

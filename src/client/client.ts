@@ -82,7 +82,8 @@ import { update } from './update.ts';
 import type { WriteStore } from './write-store.ts';
 
 /** The parts that differ between Node and browsers. */
-export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost' | 'updateHosts'> {
+export interface Platform
+  extends Pick<DispatcherDeps, 'race' | 'anyHost' | 'updateHosts' | 'defer'> {
   readonly hosts: readonly Host[];
   readonly clock: Clock;
   /** A clock for background work. Its timers do not keep the process alive. */
@@ -131,7 +132,8 @@ export class Client implements Connector {
     this.#options = { backend, timeoutMs, hasTimeout: options.timeoutMs !== undefined };
     this.#platform = platform;
     this.#closed = platform.closed ?? new AbortController();
-    const { hosts, race, anyHost, updateHosts, clock, idleClock, random, store, warn } = platform;
+    const { hosts, race, anyHost, updateHosts, defer, clock, idleClock, random, store, warn } =
+      platform;
     const closed = this.#closed.signal;
     // Count the daemons. An API token belongs to one daemon, so each distinct token counts as one,
     // however many endpoints use it. An endpoint without tokens also counts as one.
@@ -146,7 +148,7 @@ export class Client implements Connector {
     const report = this.#status.report.bind(this.#status);
     this.#dispatcher = new Dispatcher(
       { retryAttempts, isSticky: platform.isSticky === true },
-      { hosts, race, anyHost, updateHosts, clock, jitter, report, warn, closed },
+      { hosts, race, anyHost, updateHosts, defer, clock, jitter, report, warn, closed },
     );
     const run: RunCall = (call, fallback) => this.#run(call, fallback);
     const isHybrid = backend === 'hybrid';

@@ -2,6 +2,7 @@
  * Dispatches calls to daemons, with load balancing, failover and retries, for the client library and
  * the command line. A call tries each eligible host once per *round*, backs off between rounds, and
  * ends at the caller's timeout. host-pool.ts chooses the host, and queues the calls of a burst.
+ * batcher.ts sends those that start together as one request.
  * @module
  */
 import { backoff } from '../base/backoff.ts';
@@ -9,9 +10,10 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
+import { ALONE, Batcher } from './batcher.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
-import { type Flow, HostPool, type Slot } from './host-pool.ts';
-import { LANE_LIMITS, type Lane, type LaneCall, laneOf, MAX_CALLS } from './lanes.ts';
+import { HostPool, type Slot } from './host-pool.ts';
+import { type Flow, LANE_LIMITS, type Lane, type LaneCall, laneOf, MAX_CALLS } from './lanes.ts';
 import { Liveness, type PollListener } from './liveness.ts';
 import type { HostLoad, Outcome } from './load-balancer.ts';
 import type { ReachabilityEvent } from './reachability.ts';
@@ -70,6 +72,8 @@ export interface Call<T> extends Dispatched, Pick<HostRequest, 'onSent'> {
   readonly headers?: (host: Host) => Readonly<Record<string, string>>;
   /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */
   readonly idleMs?: number | undefined;
+  /** Keeps the call out of batches. */
+  readonly isAlone?: boolean;
   /**
    * Converts a response to the call's result, or throws its error.
    * @param close closes a response that is still being read after this function has returned.
@@ -129,6 +133,8 @@ export interface DispatcherDeps {
    * @throws AggregateError if all fail.
    */
   readonly race?: ((race: HostRace) => Promise<number>) | undefined;
+  /** Runs its argument once the calls that are ready now have been made. Without it, nothing is batched. */
+  readonly defer?: ((work: () => void) => void) | undefined;
   readonly clock: Clock;
   /** Aborts all calls. */
   readonly closed: AbortSignal;
@@ -177,6 +183,7 @@ export class Dispatcher {
   readonly #deps: DispatcherDeps;
   readonly #pool: HostPool;
   readonly #liveness: Liveness[] = [];
+  readonly #batchers: Batcher[] = [];
   /** Each host's error from its latest call, if that call failed. */
   readonly #errors: (BzzzError | undefined)[] = [];
   /** The number of calls that have not ended. */
@@ -191,7 +198,12 @@ export class Dispatcher {
   constructor(options: DispatcherOptions, deps: DispatcherDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#pool = new HostPool(deps.hosts, deps.clock, (text) => deps.warn?.(text));
+    this.#pool = new HostPool(
+      deps.hosts,
+      deps.clock,
+      (text) => deps.warn?.(text),
+      (flow, index) => this.#batchers[index]?.accepts(flow) === true,
+    );
   }
 
   get hosts(): readonly Host[] {
@@ -239,7 +251,7 @@ export class Dispatcher {
       const slot = await this.#enter(call, flow, index, deadlines);
       if (typeof slot === 'string') throw this.#queueError(call, flow, index, since);
       const limitMs = call.timeoutMs - (call.isPatient ? 0 : slot.waitedMs);
-      const attempt = await this.#attempt(call, index, slot, limitMs);
+      const attempt = await this.#attempt({ ...call, isAlone: true }, index, slot, limitMs);
       if ('error' in attempt) throw attempt.error;
       return attempt.value;
     });
@@ -369,6 +381,7 @@ export class Dispatcher {
     const first = pick();
     /** Set while the call has left a queue without starting. */
     let queueError: BzzzError | undefined;
+    let isAlone = false;
     const allRefused = (): boolean => isEveryHost && errors.every(isDialFailure);
     for (let best = first; best !== undefined; best = pick()) {
       const { end } = deadlines;
@@ -416,8 +429,8 @@ export class Dispatcher {
       const startedAt = clock.now();
       const isHeldUp = (pollMs: number): boolean =>
         kind === 'sign' && left.size > 0 && this.#pool.isHeldUp(flow, index, startedAt, pollMs);
-      const attempt = await this.#attempt(
-        call,
+      const attempt: Attempt<T> = await this.#attempt(
+        isAlone ? { ...call, isAlone } : call,
         index,
         slot,
         Math.min(leftMs, share),
@@ -429,6 +442,12 @@ export class Dispatcher {
         return { ...attempt, allRefused: false };
       }
       const { error } = attempt;
+      if (error === ALONE) {
+        isAlone = true;
+        left.add(index);
+        queueError = this.#queueError(call, flow, index, since);
+        continue;
+      }
       errors.push(error);
       if (!this.#leavesToOthers(call, error)) {
         this.#stayWith(index, first);
@@ -545,7 +564,7 @@ export class Dispatcher {
     isWatched = call.isLong,
     isHeldUp?: (pollMs: number) => boolean,
   ): Promise<Attempt<T>> {
-    const { hosts, clock, closed } = this.#deps;
+    const { hosts, clock, closed, defer } = this.#deps;
     const host = hosts[index];
     if (host === undefined || host.isRemoved || closed.aborted || call.signal?.aborted) {
       slot.release();
@@ -553,6 +572,7 @@ export class Dispatcher {
     }
     this.#liveness[index] ??= new Liveness(host, clock);
     const liveness = this.#liveness[index];
+    if (defer) this.#batchers[index] ??= new Batcher(host, clock, defer);
     const abort = new AbortController();
     let abortError: BzzzError | undefined;
     const end = (error: BzzzError): void => {
@@ -592,7 +612,7 @@ export class Dispatcher {
       const pendingRead =
         'attempt' in call
           ? call.attempt(host, abort.signal)
-          : this.#send(call, host, abort, timeout, slot, body, onResend);
+          : this.#send(call, host, this.#batchers[index], abort, timeout, slot, body, onResend);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       liveness.completedAt = clock.now();
@@ -601,6 +621,10 @@ export class Dispatcher {
       return { value };
     } catch (thrown) {
       let error = abortError ?? toBzzzError(thrown);
+      if (error === ALONE) {
+        slot.release();
+        return { error };
+      }
       const isSlowDial = isDialFailure(error) && clock.now() - since >= SLOW_DIAL_MS;
       if (isSlowDial && liveness.completedAt > since) error = slowDialError(host.name, error);
       // The host has refused only the second copy of the request.
@@ -628,6 +652,7 @@ export class Dispatcher {
   async #send<T>(
     call: Call<T>,
     host: Host,
+    batcher: Batcher | undefined,
     abort: AbortController,
     timeout: AttemptTimeout,
     slot: Slot,
@@ -635,7 +660,7 @@ export class Dispatcher {
     onResend: () => void,
   ): Promise<T> {
     const { method, path, headers, kind, read } = call;
-    const response = await host.send({
+    const request: HostRequest = {
       method,
       path,
       call,
@@ -649,7 +674,9 @@ export class Dispatcher {
       },
       ...(headers === undefined ? {} : { headers: headers(host) }),
       ...(call.body === undefined ? {} : { body: call.body }),
-    });
+    };
+    const response = await (batcher?.send(request, call.isAlone ? undefined : slot) ??
+      host.send(request));
     const watched = 'idleMs' in call ? timeout.watch(response.chunks) : response.chunks;
     const chunks = body ? tracked(watched, call.isStream ? undefined : slot, body) : watched;
     const progress = (): void => {

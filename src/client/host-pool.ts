@@ -1,14 +1,18 @@
 /**
  * The client's state of its hosts: which one a call should go to, and when it may start there. A call
  * chooses its host first, and then waits in that host's queue for its lane.
+ *
+ * A host signs a key's concurrent requests in one session, so they follow the first one to its host, the
+ * key's *home*. The load balancer chooses each home, so different keys still spread over the hosts.
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { BzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import type { Seat } from './batcher.ts';
 import { CallQueue, type Patience, STALL_MS, type Turn } from './call-queue.ts';
 import type { Host } from './host.ts';
-import { isUniform, LANE_LIMITS, type Lane } from './lanes.ts';
+import { type Flow, isUniform, LANE_LIMITS, type Lane, MAX_RUNNING } from './lanes.ts';
 import {
   callFinished,
   callStarted,
@@ -21,15 +25,8 @@ import {
 } from './load-balancer.ts';
 import { isInTrouble, isOverloaded, lacksKey } from './retry-policy.ts';
 
-/** The calls that share a queue. */
-export interface Flow {
-  readonly lane: Lane;
-  /** The key that a call in the lane `key` uses, if it is known. */
-  readonly key: string | undefined;
-}
-
 /** The permission to have one call in flight on a host. */
-export interface Slot {
+export interface Slot extends Seat {
   readonly waitedMs: number;
   /** Records that a transfer has advanced. */
   progress(): void;
@@ -44,6 +41,12 @@ const HELD_UP_MS = { min: 3_000, max: 15_000 } as const;
 /** A liveness check is slow if it takes this much longer than a whole signature. */
 const SLOW_POLL_MS = 250;
 const MAX_KEYS = 10_000;
+/** A key's home is chosen again after this time, so that a slow or hung host cannot keep it. */
+const HOME_MS = 500;
+/** Further calls go to another home. These fill a session, and a key's share of the host's slots. */
+const HOME_CALLS = MAX_RUNNING / 2;
+/** A host that accepts batches starts this many times more calls before it has a backlog. */
+const BATCH_FACTOR = 4;
 /**
  * A slot stays empty for a while after `BUSY`, and after a call that the host may still be working on.
  * The host can ask for a time within these limits.
@@ -69,8 +72,22 @@ export class HostPool {
   /** When each host last failed a call for a reason of its own, or was ejected. */
   readonly #troubledAt: number[] = [];
 
-  /** @param hosts may grow. */
-  constructor(hosts: readonly Host[], clock: Clock, warn: (text: string) => void) {
+  readonly #homes = new BoundedMap<string, { readonly index: number; readonly since: number }>(
+    MAX_KEYS,
+  );
+  readonly #isBatched: (flow: Flow, index: number) => boolean;
+
+  /**
+   * @param hosts may grow.
+   * @param isBatched whether a host accepts the calls of a flow in batches.
+   */
+  constructor(
+    hosts: readonly Host[],
+    clock: Clock,
+    warn: (text: string) => void,
+    isBatched: (flow: Flow, index: number) => boolean,
+  ) {
+    this.#isBatched = isBatched;
     this.#hosts = hosts;
     this.#clock = clock;
     this.#warn = warn;
@@ -84,11 +101,9 @@ export class HostPool {
   }
 
   /** @param preferred the id of a host to choose unless it is failing or slow. */
-  pick(
-    { lane, key }: Flow,
-    among: ReadonlySet<number>,
-    preferred: string | undefined,
-  ): number | undefined {
+  pick(flow: Flow, among: ReadonlySet<number>, preferred: string | undefined): number | undefined {
+    const { lane, key } = flow;
+    const home = this.#homeOf(flow);
     const now = this.#clock.now();
     const best = (isWanted: (index: number) => boolean): number | undefined =>
       pickHost(this.#loadsOf(lane), now, (index) => among.has(index) && isWanted(index));
@@ -98,14 +113,26 @@ export class HostPool {
       now - (this.#refusals.get(`${index} ${key}`) ?? Number.NEGATIVE_INFINITY) > REFUSAL_MS;
     return (
       best((index) => this.#hosts[index]?.id === preferred && isHealthy(index)) ??
+      best((index) => index === home && mayHaveKey(index) && isHealthy(index)) ??
       best((index) => mayHaveKey(index) && isHealthy(index)) ??
       best(() => true)
     );
   }
 
+  /** Returns the host that has a key's calls in flight, if it can take another. */
+  #homeOf(flow: Flow): number | undefined {
+    const home = flow.key === undefined ? undefined : this.#homes.get(flow.key);
+    if (home === undefined || this.#clock.now() - home.since > HOME_MS) return undefined;
+    const { running } = this.#loadOf(flow.lane, home.index);
+    const isOpen = running > 0 && running < HOME_CALLS && this.#isBatched(flow, home.index);
+    return isOpen ? home.index : undefined;
+  }
+
   /** Whether a call that has waited for one host should go to another. */
-  shouldMove({ lane }: Flow, from: number, to: number, isStuck: boolean): boolean {
-    const [source, target] = [this.#loadOf(lane, from), this.#loadOf(lane, to)];
+  shouldMove(flow: Flow, from: number, to: number, isStuck: boolean): boolean {
+    const [load, target] = [this.#loadOf(flow.lane, from), this.#loadOf(flow.lane, to)];
+    const factor = !isStuck && this.#isBatched(flow, from) ? BATCH_FACTOR : 1;
+    const source = { ...load, running: load.running / factor };
     return (
       this.#hosts[to]?.isConnected !== false &&
       shouldMove(source, target, isStuck, this.#clock.now())
@@ -142,17 +169,21 @@ export class HostPool {
    * @param patience undefined for a call that never waits.
    */
   async enter(
-    { lane, key }: Flow,
+    flow: Flow,
     index: number,
     patience: Patience | undefined,
   ): Promise<Slot | Exclude<Turn, 'started'>> {
+    const { lane, key } = flow;
     const clock = this.#clock;
     const since = clock.now();
     const held: { readonly id: string; readonly queue: CallQueue }[] = [];
+    let isRider = false;
     const leave = ({ id, queue }: (typeof held)[number]): void => {
-      queue.leave();
+      queue.leave(isRider);
       if (queue.running === 0) this.#queues.delete(id);
     };
+    if (key !== undefined && this.#homeOf(flow) === undefined)
+      this.#homes.set(key, { index, since });
     this.#started(lane, index);
     let waitedMs = 0;
     // A key's own queue comes first, so that its burst does not wait in front of other keys.
@@ -178,7 +209,14 @@ export class HostPool {
       held.push({ id, queue });
     }
     const startedAt = clock.now();
+    let isReleased = false;
+    const ride = (becomesRider: boolean): void => {
+      if (isReleased || becomesRider === isRider) return;
+      isRider = becomesRider;
+      for (const { queue } of held) queue.ride(isRider);
+    };
     const release = (outcome?: Outcome, error?: BzzzError): void => {
+      isReleased = true;
       const ms = outcome ? clock.now() - startedAt : 0;
       const sampleMs =
         key !== undefined && outcome === 'responded' && !error ? this.#scaled(key, ms) : ms;
@@ -203,7 +241,7 @@ export class HostPool {
         else leave(one);
       }
     };
-    return { waitedMs, release, progress: () => held[0]?.queue.progressed() };
+    return { flow, waitedMs, ride, release, progress: () => held[0]?.queue.progressed() };
   }
 
   /** Scales a duration down if its key is slower than others, which is not the host's fault. */
@@ -217,8 +255,12 @@ export class HostPool {
   #newQueue(index: number, lane: Lane, key: string | undefined): CallQueue {
     const maxLimit = LANE_LIMITS[lane];
     // Fair share: a key's requests may wait for approval for hours, so it leaves as many slots as it takes.
-    const isFair = (running: number): boolean =>
-      running < maxLimit - (this.#queues.get(queueId(index, lane, undefined))?.running ?? 0);
+    const isFair = (own: CallQueue): boolean => {
+      const { weight = 0, running = 0 } = this.#queues.get(queueId(index, lane, undefined)) ?? {};
+      return (
+        own.weight < maxLimit - weight && own.running < MAX_RUNNING - Math.max(running, own.running)
+      );
+    };
     const hasRoom = key === undefined ? undefined : isFair;
     const isAdaptive = lane === 'key' ? key !== undefined : isUniform(lane);
     const onStall = (): void =>

@@ -23,13 +23,22 @@ export interface HostRequest {
   readonly onResend?: () => void;
   /** The same object for all attempts of one call. */
   readonly call?: object;
+  /** For a batch, the requests that `body` encodes. */
+  readonly parts?: readonly BatchPart[];
+}
+
+/** One request of a batch. */
+export interface BatchPart extends Pick<HostRequest, 'method' | 'path' | 'headers' | 'call'> {
+  readonly body?: Uint8Array;
+  /** The position of the signed request that covers it, among those of the batch. */
+  readonly evidence?: number;
 }
 
 export interface HostResponse {
   readonly status: number;
   /** The media type, without parameters. */
   readonly type: string;
-  /** With lowercase names. Only the Node transport provides them. */
+  /** With lowercase names. The browser's transport provides only those of batches. */
   readonly headers?: Readonly<Record<string, string | string[] | undefined>>;
   /** The body, which can be read once. Stopping early closes the connection. */
   readonly chunks: AsyncIterable<Uint8Array>;

@@ -9,9 +9,16 @@ import { type CallKind, isKeyOperation } from './retry-policy.ts';
 export type Lane =
   'key' | 'write' | 'read' | 'consistent' | 'other' | 'upload' | 'download' | 'stream' | 'lease';
 
+/** The calls that share a queue. */
+export interface Flow {
+  readonly lane: Lane;
+  /** The key that a call in the lane `key` uses, if it is known. */
+  readonly key: string | undefined;
+}
+
 /**
- * The most calls in flight on one host, each of which needs a connection. Their sum is below the 256
- * connections of a control socket. Those that can take long stay within a token's limits on the daemon.
+ * The most connections in use to one host. Their sum is below the 256 connections of a control socket.
+ * Those that can take long stay within a token's limits on the daemon.
  */
 export const LANE_LIMITS: Readonly<Record<Lane, number>> = {
   key: 64,
@@ -24,6 +31,9 @@ export const LANE_LIMITS: Readonly<Record<Lane, number>> = {
   stream: 64,
   lease: 6,
 };
+
+/** The most calls of one lane in flight on one host, in batches. A token may run 128 key operations. */
+export const MAX_RUNNING = 128;
 
 /** The most calls of one lane, running or queued, on all hosts together. Each takes about 9 kB. */
 export const MAX_CALLS = 16_384;

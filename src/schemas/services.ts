@@ -132,9 +132,10 @@ export interface AddressServices {
    */
   seriesOf(address: string): string;
   resolve(address: string, options?: ReadRequest): Promise<ResolveResponse>;
+  /** @param how `checkSize` may throw before the content is read. */
   get(
     address: string,
-    how?: ReadRequest,
+    how?: ReadRequest & { readonly checkSize?: (bytes: number) => void },
   ): Promise<{ readonly meta: ResolveResponse; readonly bytes: Uint8Array }>;
   /** Streams content of any size. */
   read(address: string, signal: AbortSignal, how?: ReadRequest): Promise<ContentStream>;

@@ -60,7 +60,7 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
     addresses: fake,
     overview: fake.overview,
     shutdown: fake.shutdown,
-    settings: { set: fake.changeSetting },
+    settings: { set: fake.changeSetting, effective: { config: { sessionTimeout: 60_000 } } },
     node: {
       accessLists: { replica: { reports: new Map() } },
       pendingRequests: { isWaiting: () => false },
@@ -94,6 +94,7 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
       },
       network: {
         channels,
+        tags: { supports: (peerId: string) => peerId === PEER_A },
         names: { list: members, removed: () => [], of: (peerId: string) => ({ peerId }) },
         direct: { connected: () => members().map(({ peerId }) => peerId) },
       },

@@ -112,6 +112,9 @@ const FOR_ALL = [
   'GET /v1/approvals/:id/message',
   'POST /v1/approvals/:id/approve',
   'POST /v1/approvals/:id/deny',
+  // Each request of a batch is checked like a single one.
+  'POST /v1/batch',
+  'DELETE /v1/batch/:id',
   'GET /v1/overview',
   'GET /v1/leader',
   'GET /v1/roster',

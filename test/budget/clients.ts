@@ -75,6 +75,10 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/audit/score': plain,
   'GET /v1/audit/verify': query((n) => ({ since: new Date(Date.now() + n).toISOString() })),
   'GET /v1/backends': plain,
+  'POST /v1/batch': body((n) => ({
+    requests: [{ method: 'GET', path: `/v1/records/get?address=${encodeURIComponent(page(n))}` }],
+  })),
+  'DELETE /v1/batch/:id': query((n) => ({ indexes: `${n % 64}` })),
   'POST /v1/channels/publish': body((n) => ({ channel: `c${n}`, message: hex(n) }), {
     storedBytes: 1_024,
     auditRows: 1,

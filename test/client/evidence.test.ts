@@ -2,8 +2,13 @@ import { expect, it } from 'vitest';
 import { StatementVerifier } from '../../src/access/verifier.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
+import type { BatchPart } from '../../src/client/host.ts';
 import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../../src/client/key-selection.ts';
-import { type OutgoingRequest, withEvidence } from '../../src/client/node/evidence.ts';
+import {
+  batchWithEvidence,
+  type OutgoingRequest,
+  withEvidence,
+} from '../../src/client/node/evidence.ts';
 import { parseCiphertext } from '../../src/threshold/decrypt/tdh2.ts';
 import { CLUSTER, loginKeyOf } from '../access/support.ts';
 
@@ -102,4 +107,35 @@ it('leaves malformed requests and other routes to the daemon', async () => {
   ]) {
     expect(await withEvidence(request, requester)).toBe(request);
   }
+});
+
+it("covers a batch's signatures with one statement for each key and kind of timeout", async () => {
+  const parts = [
+    raw('?key=k&path=m/1', utf8Bytes('a')),
+    json('/v1/sign', { key: 'k', message: 'b', encoding: 'utf8', meta: 'note' }),
+    raw('?key=other', utf8Bytes('c')),
+    raw('?key=k&timeoutMs=86400000', utf8Bytes('d')),
+    // No host could decode a list with this path.
+    raw(`?key=k&path=m${'/1'.repeat(200)}`, utf8Bytes('e')),
+  ] as BatchPart[];
+  const body = await batchWithEvidence(parts, requester, (part) =>
+    new Uint8Array(16).fill(parts.indexOf(part)),
+  );
+  const { requests, evidence } = JSON.parse(Buffer.from(body).toString());
+  const own = { path: expect.stringContaining('&evidence=') };
+  expect(requests).toMatchObject([
+    { evidence: 0, headers: { 'x-bzzz-operation': '00'.repeat(16) } },
+    { evidence: 0, headers: { 'x-bzzz-operation': '01'.repeat(16) } },
+    ...[own, own, own],
+  ]);
+  expect(evidence).toHaveLength(1);
+  const { subject } = (await verifier.verify('request', Uint8Array.fromBase64(evidence[0]))).body;
+  expect(subject).toEqual({
+    action: 'sign-list',
+    key: 'k',
+    items: [
+      { messageHash: new Uint8Array(sha256('a')), path: 'm/1' },
+      { messageHash: new Uint8Array(sha256('b')), note: 'note' },
+    ],
+  });
 });

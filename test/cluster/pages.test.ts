@@ -62,6 +62,8 @@ describe('a healthy cluster', () => {
     const socket = { '~/.local/share/bzzz/control.sock': host('cellar').socketPath };
     const asked = await type('cellar', steps('control:curl', socket));
     expect(asked).toContain(`"peerId":"${host('cellar').peerId}"`);
+    const signed = await type('cellar', steps('control:batch', socket));
+    expect(signed.match(/^\{"index":[01],"status":200,.*"signature"/gm)).toHaveLength(2);
     const switched = await type('cellar', steps('backends:set'));
     expect(switched.match(/^dht +\w+/gm)).toEqual(['dht        local', 'dht        hybrid']);
     expect(isolated).toMatch(/^dht +hybrid +(?:real|network|dht) *$/m);

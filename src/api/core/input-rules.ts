@@ -18,6 +18,8 @@ const NEED_ITEMS: ReadonlySet<string> = new Set(['requesters', 'participants', '
 function emptyField(value: unknown, name: string): readonly string[] | undefined {
   if (value === '') return MAY_BE_EMPTY.has(name) ? undefined : [];
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return undefined;
+  // The requests of a batch are checked one by one, so that each fails alone.
+  if (name === 'requests') return undefined;
   if (Array.isArray(value) && value.length === 0 && NEED_ITEMS.has(name)) return [];
   for (const [key, inner] of Object.entries(value)) {
     const path = emptyField(inner, key);

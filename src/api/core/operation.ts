@@ -13,6 +13,7 @@ import type { Grant, Scope, Target, UserScope } from '../../auth/scope.ts';
 import type { ViewOf } from '../../base/api-schemas.ts';
 import type { Budget } from '../../base/budgets.ts';
 import type { Retry } from '../../client/declarations.ts';
+import type { Evidence } from '../../mpc/policy/guard.ts';
 import type { DaemonContext, NodeContext } from './context.ts';
 import type { Trust } from './trust.ts';
 
@@ -33,6 +34,8 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly onProgress?: ((bytes: number) => void) | undefined;
   /** Makes a retry return the result of the first attempt. Set only if `retry` is `with-key`. */
   readonly idempotencyKey: string | undefined;
+  /** Set for a request of a batch. `evidence` is a signed request that it shares with others. */
+  readonly batch?: { readonly evidence?: Evidence | undefined } | undefined;
   /** Correlates the audit entries of a signature or decryption (operation-id.ts). */
   readonly operationId?: string;
   /** Aborts if the client disconnects, or its token is revoked or expires. */

@@ -16,6 +16,8 @@ export const ONE_HOST_REASONS = {
     'Honest hosts may list different entries. Commands that rely on an entry confirm it with a second host, and a program should read a CA by its name.',
   files:
     'Any member may write shared files and publish messages, so a second host would prove nothing about their content. Sign content that must be authentic.',
+  batch:
+    'A batch only carries other requests, whose responses need the same checks as outside a batch. The library and the API agent apply them.',
   action:
     'The request asks the host to act with its own rights, and returns nothing that others rely on. The host may only pretend to do so, so check an effect that matters, such as that of a refresh job, on another host.',
   ownState: 'The response describes the serving host, or its view of the cluster.',

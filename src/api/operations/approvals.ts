@@ -8,6 +8,8 @@ import { z } from 'zod';
 import { ACCESS_LIMITS } from '../../access/types.ts';
 import { loginOf } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
+import { sendAlone } from '../../base/batches.ts';
+import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LOGIN_COMMAND } from '../../base/hints.ts';
@@ -40,12 +42,29 @@ export async function useEvidence<Result extends object | undefined>(
   const result = await use({
     evidence: { request, approvals: [] },
     async collectApprovals(need) {
+      if (need.request.body.subject.action === 'sign-list')
+        throw new BzzzError('BAD_REQUEST', 'a signed list of messages cannot get approvals');
       const collected = await node.pendingRequests.collect(need);
       decisions = collected.decisions;
       return collected.approvals;
     },
   });
   return result === undefined || decisions.length === 0 ? result : { ...result, decisions };
+}
+
+/**
+ * Checks that a key accepts a signed request that covers several requests of a batch.
+ * @param own the request's field `evidence`.
+ * @throws BAD_REQUEST.
+ */
+export function checkSharedEvidence(node: Node, key: string, own: string | undefined): void {
+  if (own !== undefined) throw new BzzzError('BAD_REQUEST', 'the request has evidence twice');
+  const { name, guard, parties } = node.party.findKey(key);
+  if (guard === undefined) return;
+  const canRead = ({ peerId }: { readonly peerId: string }): boolean =>
+    node.network.tags.supports(peerId as PeerId, 'sign-lists/1');
+  if (guard.approvals > 0 || !parties.every(canRead))
+    throw sendAlone('BAD_REQUEST', `key ${name} needs a signed request for each message`);
 }
 
 export const loginRequired = (): BzzzError =>

@@ -31,7 +31,7 @@ import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';
-import { evidenceField, useEvidence } from './approvals.ts';
+import { checkSharedEvidence, evidenceField, useEvidence } from './approvals.ts';
 
 /** If the body is the raw message, the other fields of a sign request are query parameters. */
 const signQuery = z.strictObject({
@@ -406,7 +406,13 @@ export const sign = operation({
       requestedBy: call.caller,
       operationId: call.operationId,
     };
-    return useEvidence(node, body?.evidence ?? query.evidence, (guarded) =>
+    const own = body?.evidence ?? query.evidence;
+    const shared = call.batch?.evidence;
+    if (shared !== undefined) {
+      checkSharedEvidence(node, request.key, own);
+      return memberParty(node).sign({ ...request, evidence: shared }, signal);
+    }
+    return useEvidence(node, own, (guarded) =>
       memberParty(node).sign({ ...request, ...guarded }, signal),
     );
   },

@@ -8,10 +8,12 @@
 import { z } from 'zod';
 import { allows, checkPath, type Grant, loginOf } from '../../auth/scope.ts';
 import { countParam, decodeField, flagParam } from '../../base/api-input.ts';
+import { BATCH_CONTENT_BYTES, sendAlone } from '../../base/batches.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { PURGE_FIELDS } from '../../base/previous-release.ts';
+import { limitText } from '../../base/size-text.ts';
 import { listUnderReplicated } from '../../node/records/under-replicated.ts';
 import { unsealed, unsealRequest } from '../../schemas/encryption-schemas.ts';
 import { writeRequestId } from '../../schemas/idempotency-key.ts';
@@ -229,7 +231,9 @@ const writeOperation = (spec: { action: string; summary: string; isCreateOnly?: 
       const body = call.stream === undefined ? call.body : undefined;
       const address = requireAddress(body?.address, call.query.address);
       const content =
-        call.stream ?? decodeField('bytes', body?.bytes ?? '', body?.encoding ?? 'hex');
+        call.stream ??
+        call.bytes ??
+        decodeField('bytes', body?.bytes ?? '', body?.encoding ?? 'hex');
       const how = writeOptions(call, body);
       if (spec.isCreateOnly && (how.ifVersion ?? 0) !== 0) {
         throw new BzzzError(
@@ -271,6 +275,12 @@ const resolveRecord = operation({
   run: ({ addresses }, { query }) => addresses.resolve(query.address, consistencyOf(query)),
 });
 
+function checkSize(size: number): void {
+  if (size <= BATCH_CONTENT_BYTES) return;
+  const limit = limitText(BATCH_CONTENT_BYTES);
+  throw sendAlone('TOO_LARGE', `the content exceeds the limit of ${limit} for a read in a batch`);
+}
+
 const getRecord = operation({
   summary: 'Get a record and its hex-encoded content (up to 4 MiB)',
   scope: 'read',
@@ -282,8 +292,8 @@ const getRecord = operation({
   query: getQuery,
   response: s.record,
   isExpensive: true,
-  run: async ({ addresses }, { query }) => {
-    const how = { fast: query.fast, ...consistencyOf(query) };
+  run: async ({ addresses }, { query, batch }) => {
+    const how = { fast: query.fast, ...consistencyOf(query), ...(batch && { checkSize }) };
     const { meta, bytes } = await addresses.get(query.address, how);
     return { ...meta, bytes: toHex(bytes) };
   },

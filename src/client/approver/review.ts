@@ -34,7 +34,9 @@ export type Review = Reviewed & Content & Display;
 
 type SignSubject = Extract<Subject, { action: 'sign' }>;
 
-function decryptionDisplay(subject: Exclude<Subject, { action: 'sign' | 'revoke' }>): Display {
+function decryptionDisplay(
+  subject: Exclude<Subject, { action: 'sign' | 'sign-list' | 'revoke' }>,
+): Display {
   if (subject.action === 'decrypt') {
     const label = escapeText(subject.label);
     return {
@@ -107,6 +109,8 @@ export async function reviewRequest(pending: Pending, copy?: Uint8Array): Promis
   }
   if (subject.action === 'revoke')
     throw new BzzzError('BAD_MESSAGE', 'the host lists a revocation, which needs no approval');
+  if (subject.action === 'sign-list')
+    throw falseResponse(pending.host, 'sent a request for a list of messages');
   if (subject.action !== 'sign')
     return { ...pending, ...decryptionDisplay(subject), isComplete: true };
   const content = { message: copy, ...(await fetchContent(pending, subject)) };

@@ -70,6 +70,8 @@ export function connect(options: ConnectOptions = {}): Connector {
     clock: hostClock,
     idleClock,
     random: hostRandom,
+    // A timer would take a second in a background tab.
+    defer: (work) => queueMicrotask(work),
     hosts: [isMock ? mockHost() : new FetchHost(browser.location.origin, bearer)],
     store: isPersistent ? new WriteDatabase(browser) : memoryWrites(),
     warn: options.onWarning ?? toConsole,

@@ -68,6 +68,7 @@ export function connectCluster(options: ConnectOptions, { isSticky = false } = {
       hosts,
       anyHost: isAnyHost ? ANY_HOST : undefined,
       updateHosts: isChosen ? undefined : () => login?.updateHosts(closed.signal),
+      defer: setImmediate,
       race: (race) => firstConnected(hosts, race),
       store: outboxStore(outbox),
     },

@@ -17,6 +17,7 @@ import type { HostAddress } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, containsToken, parseToken } from '../../base/token-text.ts';
+import type { HostRequest } from '../host.ts';
 import type { LoginState } from '../host-client.ts';
 import type { OutgoingRequest } from './evidence.ts';
 
@@ -50,6 +51,7 @@ export interface LoginRequest extends OutgoingRequest {
   readonly signal: AbortSignal;
   /** The same object for all attempts of one call. */
   readonly call?: object | undefined;
+  readonly parts?: HostRequest['parts'];
 }
 
 /** The part of a login that a transport uses. */

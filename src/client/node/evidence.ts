@@ -12,9 +12,13 @@ import {
   serialsHash,
   signStatement,
 } from '../../access/statements.ts';
+import { ACCESS_LIMITS } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { OPERATION_HEADER } from '../../base/token-text.ts';
+import { encodeBatch } from '../batcher.ts';
 import { type RouteWith, routeOf } from '../declarations.ts';
+import type { BatchPart } from '../host.ts';
 import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../key-selection.ts';
 
 /** Each call of `read` must start from the beginning. */
@@ -64,7 +68,12 @@ function messageOf({ message, encoding = 'hex' }: Fields): Uint8Array | undefine
   return isKnown && isText(message) ? Buffer.from(message, encoding) : undefined;
 }
 
-async function signSubject(fields: Fields, request: OutgoingRequest): Promise<Subject | undefined> {
+type SignSubject = Extract<Subject, { action: 'sign' }>;
+
+async function signSubject(
+  fields: Fields,
+  request: OutgoingRequest,
+): Promise<SignSubject | undefined> {
   const { key, hash, path, meta } = fields;
   const message = isRaw(request) ? (request.body ?? new Uint8Array()) : messageOf(fields);
   if (!isText(key) || message === undefined) return undefined;
@@ -148,6 +157,22 @@ function lifetimeMs({ timeoutMs }: Fields): number {
   return Number.isInteger(ms) && ms > 0 && ms <= LIMITS.signRequestMs ? ms : LIMITS.sessionTtlMs;
 }
 
+function fieldsOf(request: OutgoingRequest): {
+  readonly json: Fields | undefined;
+  readonly fields: Fields;
+} {
+  const json = isRaw(request) ? undefined : jsonOf(request);
+  const query = new URLSearchParams(/\?.*/s.exec(request.path)?.[0]);
+  return { json, fields: { ...Object.fromEntries(query), ...json } };
+}
+
+async function signRequest(subject: Subject, ms: number, requester: Requester): Promise<Buffer> {
+  const { user, via, nonce = randomBytes(16) } = requester;
+  const expires = Date.now() + ms;
+  const body = { user, subject, via, nonce, expires };
+  return Buffer.from(signStatement('request', body, await requester.loginKey(expires)));
+}
+
 async function withCreation<Request extends OutgoingRequest>(
   request: Request,
   { via, loginKey }: Requester,
@@ -171,22 +196,66 @@ export async function withEvidence<Request extends OutgoingRequest>(
   requester: Requester,
 ): Promise<Request> {
   const { method, path } = request;
-  const [route = ''] = path.split('?', 1);
   const declared = routeOf(method, path);
   if (declared === CREATE) return withCreation(request, requester);
   const subjectOf = SUBJECTS[declared];
   if (subjectOf === undefined) return request;
-  const json = isRaw(request) ? undefined : jsonOf(request);
-  const fields = { ...Object.fromEntries(new URLSearchParams(path.slice(route.length))), ...json };
+  const { json, fields } = fieldsOf(request);
   const subject = await subjectOf(fields, request);
   if (subject === undefined) return request;
 
-  const { user, via, nonce = randomBytes(16) } = requester;
-  const expires = Date.now() + lifetimeMs(fields);
-  const body = { user, subject, via, nonce, expires };
-  const signed = Buffer.from(signStatement('request', body, await requester.loginKey(expires)));
+  const signed = await signRequest(subject, lifetimeMs(fields), requester);
   if (json === undefined)
     return { ...request, path: `${path}&evidence=${signed.toString('base64url')}` };
   const evidence = signed.toString('base64');
   return { ...request, body: Buffer.from(JSON.stringify({ ...json, evidence })) };
+}
+
+/** With longer fields, a list could exceed the size of a statement, or be invalid as a whole. */
+const LISTED_FIELD_BYTES = 64;
+
+const fitsList = ({ hash = '', path = '', publicKey }: SignSubject): boolean =>
+  [hash, path, publicKey ?? ''].every((field) => Buffer.byteLength(field) <= LISTED_FIELD_BYTES);
+
+/**
+ * Returns the body of a batch with evidence for one host. One statement covers the signatures with the
+ * same key and a similar timeout. If the key needs approvals, the host asks for them alone.
+ * @param nonceOf returns a request's operation ID.
+ * @throws the errors of `loginKey`.
+ */
+export async function batchWithEvidence(
+  parts: readonly BatchPart[],
+  requester: Requester,
+  nonceOf: (part: BatchPart) => Uint8Array,
+): Promise<Uint8Array> {
+  const listed = await Promise.all(
+    parts.map(async (part, index) => {
+      const { fields } = fieldsOf(part);
+      const isSignature = routeOf(part.method, part.path) === 'POST /v1/sign';
+      const subject = isSignature ? await signSubject(fields, part) : undefined;
+      const isListed = subject && fields.evidence === undefined && fitsList(subject);
+      return isListed ? [{ index, subject, ms: lifetimeMs(fields) }] : [];
+    }),
+  );
+  const lists = Map.groupBy(
+    listed.flat(),
+    ({ subject, ms }) => `${Math.ceil(ms / ACCESS_LIMITS.clockSkewMs)} ${subject.key}`,
+  );
+  const statements: string[] = [];
+  const positions = new Map<number, number>();
+  for (const list of lists.values()) {
+    const [first, second] = list;
+    if (first === undefined || second === undefined) continue;
+    const items = list.map(({ subject: { action: _a, key: _k, ...item } }) => item);
+    const subject = { action: 'sign-list', key: first.subject.key, items } as const;
+    const signed = await signRequest(subject, Math.max(...list.map(({ ms }) => ms)), requester);
+    for (const { index } of list) positions.set(index, statements.length);
+    statements.push(signed.toString('base64'));
+  }
+  const complete = parts.map((part, index) => {
+    const [nonce, evidence] = [nonceOf(part), positions.get(index)];
+    if (evidence === undefined) return withEvidence(part, { ...requester, nonce });
+    return { ...part, headers: { ...part.headers, [OPERATION_HEADER]: nonce.toHex() }, evidence };
+  });
+  return encodeBatch(await Promise.all(complete), statements);
 }

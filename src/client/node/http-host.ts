@@ -275,11 +275,17 @@ export class HttpHost implements Host {
       });
       // TCP keepalive also ends a connection that would recover, which is harmless only with a retry.
       if (isUnpooled && !isRepeatable) outgoing.setSocketKeepAlive(false);
-      outgoing.once('response', done);
+      let hasResponse = false;
+      outgoing.once('response', (response) => {
+        hasResponse = true;
+        done(response);
+      });
       outgoing.on('error', (error) => {
         if (signal.reason instanceof BzzzError && signal.reason.code === 'TIMEOUT') {
           this.#noteFailure();
         }
+        // The reader of the response gets the error.
+        if (hasResponse) return;
         // The daemon closed a kept-alive connection. Retry, because only a new connection shows
         // whether the daemon is still running.
         if (outgoing.reusedSocket && !isRetry && !signal.aborted) {

@@ -89,6 +89,13 @@ export const POLL_TIMEOUT_MS = 3_000;
 
 const nonces = new WeakMap<object, Uint8Array>();
 
+/** Returns the operation ID of a call, which is the same on every host that it tries. */
+function nonceOf(request: Pick<LoginRequest, 'headers' | 'call'>): Uint8Array {
+  const operationId = request.headers?.[OPERATION_HEADER];
+  if (operationId) return Buffer.from(operationId, 'hex');
+  return nonces.getOrInsertComputed(request.call ?? request, () => randomBytes(16));
+}
+
 /** A token belongs to one TLS key, so it is not sent to a host that was repinned. */
 const tokenEntry = ({ peerId, pin }: HostAddress): string => `token-${idOf([peerId, pin].join())}`;
 
@@ -368,17 +375,23 @@ export class Login implements Authenticator {
     }
     const headers = { ...request.headers, authorization: `Bearer ${bearer}` };
     const outgoing = { ...request, headers };
-    if (!isKeyOperation(request.method, request.path)) return { token, outgoing };
-    const { call = request } = request;
-    const operationId = request.headers?.[OPERATION_HEADER];
-    const nonce = operationId
-      ? Buffer.from(operationId, 'hex')
-      : (nonces.get(call) ?? randomBytes(16));
-    nonces.set(call, nonce);
-    const { withEvidence } = await import('./evidence.ts');
+    const { parts } = request;
+    const needsEvidence = (parts ?? [request]).some(({ method, path }) =>
+      isKeyOperation(method, path),
+    );
+    if (!needsEvidence) return { token, outgoing };
+    const { batchWithEvidence, withEvidence } = await import('./evidence.ts');
     const loginKey = (untilMs: number) => this.loginKey(untilMs);
-    const requester = { user, via: host.peerId, nonce, loginKey };
-    return { token, outgoing: await withEvidence(outgoing, requester) };
+    const requester = { user, via: host.peerId, loginKey };
+    if (parts === undefined)
+      return {
+        token,
+        outgoing: await withEvidence(outgoing, { ...requester, nonce: nonceOf(request) }),
+      };
+    return {
+      token,
+      outgoing: { ...outgoing, body: await batchWithEvidence(parts, requester, nonceOf) },
+    };
   }
 
   #warnOfExpiry(name: string, expiresAt: string, message: string): void {

@@ -16,6 +16,7 @@ export const BINDINGS: Readonly<Record<string, Binding>> = {
   'POST /v1/audit/archived': { body: 'json' },
   'POST /v1/backends/{component}': { body: 'json' },
   'POST /v1/backends/rollback': { body: 'json' },
+  'POST /v1/batch': { body: 'json' },
   'POST /v1/ca': { body: 'json', status: 201 },
   'POST /v1/ca/{key}/adopt': { body: 'json' },
   'POST /v1/ca/{key}/certificates': { body: 'json', status: 201 },

@@ -5,6 +5,8 @@ export const DECLARED = {
   'GET /v1/channels/subscribe': ['always', 'one-host'],
   'GET /v1/records/content': ['always', 'one-host'],
   'GET /v1/snapshot': ['always', 'one-host'],
+  'POST /v1/batch': ['if-unsent', 'one-host'],
+  'DELETE /v1/batch/{id}': ['same-host', 'one-host'],
   'GET /readyz': ['always', 'one-host'],
   'GET /metrics': ['always', 'one-host'],
   'GET /ca/{keyId}/cert': ['always', 'one-host'],

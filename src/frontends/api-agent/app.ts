@@ -13,13 +13,18 @@ import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Hono } from 'hono';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
+import { validate } from '../../base/api-input.ts';
+import { BATCH_CONTENT_BYTES, BATCH_PATH, sendAlone } from '../../base/batches.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { parseJsonBytes } from '../../base/json-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { routeOf } from '../../client/declarations.ts';
 import { BINDINGS } from '../../client/routes/bindings.ts';
 import { DECLARED } from '../../client/routes/declared.ts';
 import { isLoopback } from '../../config/http-listen.ts';
+import { type BatchedRequest, batchRequest, cancelQuery } from '../../schemas/batch-schemas.ts';
+import { type BatchedResponse, Batches, itemOf, pathOf } from '../http/batch.ts';
 import { SIZE_HEADER } from '../http/body.ts';
 import { errorBody, errorHeaders, ucxiEnvelope } from '../http/envelopes.ts';
 import { type HttpContext, type HttpEnv, responseMeta } from '../http/request.ts';
@@ -27,7 +32,7 @@ import { weightOf } from '../http-agent/listener.ts';
 import { checkedResult } from './checked.ts';
 import { relayEvents } from './events.ts';
 import { type Reply, relay, replyBehind, type Upstream, withKeyId } from './relay.ts';
-import { type AgentRequest, readRequest } from './request.ts';
+import { type AgentRequest, batchedRequest, readRequest } from './request.ts';
 
 interface AppDeps extends Upstream {
   readonly clock: Clock;
@@ -43,6 +48,10 @@ const SERVED: readonly string[] = [...Object.keys(DECLARED), 'GET /openapi.json'
 const MAX_REQUESTS = LIMITS.agentRequests;
 /** A download is cut off after this time without progress. */
 const IDLE_MS = 60_000;
+/** A read's content in hex, and its metadata. */
+const MAX_BATCHED_BYTES = 3 * BATCH_CONTENT_BYTES;
+/** The agent adds the evidence itself. */
+const AGENT_BATCH = batchRequest.omit({ evidence: true });
 
 /** Web pages are refused even with the token. The `Host` header reveals DNS rebinding. */
 function admit({ hasToken }: AppDeps, incoming: IncomingMessage): void {
@@ -97,18 +106,15 @@ async function send({ env }: HttpContext, { status, headers, body }: Reply): Pro
   else await pipeline(body, outgoing.setTimeout(IDLE_MS));
 }
 
-async function serve(deps: AppDeps, c: HttpContext, request: AgentRequest): Promise<void> {
-  const { client, clock } = deps;
-  const { route } = request;
-  const { status = 200, envelope, isEventStream } = BINDINGS[route] ?? {};
+async function replyTo(deps: AppDeps, c: HttpContext, request: AgentRequest): Promise<Reply> {
   const checked = checkedResult(deps, request);
-  if (checked !== undefined) {
-    const result = await checked;
-    const body = envelope ? ucxiEnvelope(result, status, responseMeta(c, clock)) : result;
-    await send(c, jsonReply(status, body));
-  } else if (isEventStream) {
-    await relayEvents({ dispatcher: client.dispatcher, clock }, request, c.env.outgoing);
-  } else await send(c, await withKeyId(deps, request, (pinned) => relay(deps, pinned)));
+  if (checked === undefined) return withKeyId(deps, request, (pinned) => relay(deps, pinned));
+  const { status = 200, envelope } = BINDINGS[request.route] ?? {};
+  const result = await checked;
+  return jsonReply(
+    status,
+    envelope ? ucxiEnvelope(result, status, responseMeta(c, deps.clock)) : result,
+  );
 }
 
 function errorReply({ clock }: AppDeps, c: HttpContext, error: BzzzError, ucxi: boolean): Reply {
@@ -116,24 +122,90 @@ function errorReply({ clock }: AppDeps, c: HttpContext, error: BzzzError, ucxi: 
   return jsonReply(error.http, body, errorHeaders(error, c.req.header('authorization')));
 }
 
+/** A host's text must not add lines to a batch's response, so it is encoded again. */
+function batchedResponse({ status, headers, body }: Reply): BatchedResponse {
+  if (!(body instanceof Uint8Array))
+    throw new BzzzError('BAD_MESSAGE', "the host's response is not JSON");
+  if (body.length > MAX_BATCHED_BYTES)
+    throw sendAlone('TOO_LARGE', 'the response is too large for a batch');
+  const json = JSON.stringify(parseJsonBytes(body, "the host's response"));
+  const wait = headers['retry-after'];
+  return { status, json, ...(typeof wait === 'string' && { headers: { 'retry-after': wait } }) };
+}
+
+/** Each request of a batch gets the checks of a single one. The library batches them again. */
+async function serveItem(
+  deps: AppDeps,
+  c: HttpContext,
+  given: BatchedRequest,
+  signal: AbortSignal,
+): Promise<BatchedResponse> {
+  const path = pathOf(given);
+  const route = `${given.method} ${path}`;
+  try {
+    const request = batchedRequest(itemOf(given), signal);
+    if (given.evidence !== undefined)
+      throw new BzzzError('BAD_REQUEST', 'the agent does not support the field evidence');
+    const reply = await replyTo(deps, c, request).catch((thrown: unknown) => {
+      const error = toBzzzError(thrown);
+      if (!signal.aborted) deps.report(`${route}: ${errorText(error)}`);
+      return replyBehind(error) ?? Promise.reject(error);
+    });
+    return batchedResponse(reply);
+  } catch (thrown) {
+    const ucxi = BINDINGS[route]?.envelope !== undefined;
+    const error = toBzzzError(thrown);
+    const body = errorBody(error, { path, ...responseMeta(c, deps.clock), ucxi });
+    return {
+      status: error.http,
+      headers: errorHeaders(error, undefined),
+      json: JSON.stringify(body),
+    };
+  }
+}
+
 export function apiAgentApp(deps: AppDeps): RequestListener {
+  const batches = new Batches();
   let running = 0;
+  /** @param addWeight counts further requests toward the agent's limit. */
+  async function serve(
+    c: HttpContext,
+    request: AgentRequest,
+    addWeight: (weight: number) => void,
+  ): Promise<unknown> {
+    const { client, clock } = deps;
+    const { route, path, query, body, signal } = request;
+    if (route === `POST ${BATCH_PATH}`) {
+      const { requests } = validate('body', AGENT_BATCH, body);
+      addWeight(requests.length);
+      return batches.run(c, requests, signal, (one, own) => serveItem(deps, c, one, own));
+    }
+    if (route === `DELETE ${BATCH_PATH}/{id}`)
+      return batches.cancel(c, path.id ?? '', validate('query', cancelQuery, query).indexes);
+    if (BINDINGS[route]?.isEventStream)
+      return relayEvents({ dispatcher: client.dispatcher, clock }, request, c.env.outgoing);
+    return send(c, await replyTo(deps, c, request));
+  }
   async function handle(c: HttpContext, route?: string): Promise<Response> {
     const { incoming, outgoing } = c.env;
     let isAdmitted = false;
+    let weight = 0;
+    function addWeight(more: number): void {
+      weight += more;
+      running += more;
+      if (running <= MAX_REQUESTS) return;
+      throw new BzzzError('BUSY', 'the agent is busy', {
+        why: `it serves at most ${MAX_REQUESTS} requests at once, and fewer large ones`,
+      });
+    }
     let file: string | undefined;
     const newFile = (): string => (file ??= join(deps.spoolDir, randomUUID()));
     try {
       admit(deps, incoming);
       isAdmitted = true;
-      running += weightOf(incoming);
-      if (running > MAX_REQUESTS) {
-        throw new BzzzError('BUSY', 'the agent is busy', {
-          why: `it serves at most ${MAX_REQUESTS} requests at once, and fewer large ones`,
-        });
-      }
+      addWeight(weightOf(incoming));
       if (route === undefined) throw unknownRoute(c);
-      await serve(deps, c, await readRequest(c, route, newFile));
+      await serve(c, await readRequest(c, route, newFile), addWeight);
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (isAdmitted && !outgoing.destroyed)
@@ -143,7 +215,7 @@ export function apiAgentApp(deps: AppDeps): RequestListener {
       if (outgoing.headersSent) outgoing.destroy();
       else await send(c, replyBehind(error) ?? errorReply(deps, c, error, ucxi));
     } finally {
-      if (isAdmitted) running -= weightOf(incoming);
+      running -= weight;
       if (file !== undefined) await rm(file, { force: true });
     }
     return RESPONSE_ALREADY_SENT;

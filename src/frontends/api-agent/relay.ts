@@ -5,6 +5,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { BATCH_CONTENT_BYTES } from '../../base/batches.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { explicitConsistency } from '../../base/previous-release.ts';
@@ -101,7 +102,9 @@ export async function relay(
   const fields = { ...body, fresh: body?.fresh || query.fresh };
   const kind = isWrite ? 'write' : ANY_HOST.kindOf(method, path, fields);
   const needsKey = isWrite && (body?.request ?? query.request) === undefined;
-  const content = binary ?? (body && Buffer.from(JSON.stringify(body)));
+  // Only bytes can join a batch.
+  const small = binary && binary.size <= BATCH_CONTENT_BYTES ? await binary.bytes() : undefined;
+  const content = small ?? binary ?? (body && Buffer.from(JSON.stringify(body)));
   const headers = {
     ...(needsKey && { [IDEMPOTENCY_HEADER]: randomUUID() }),
     ...request.headers,

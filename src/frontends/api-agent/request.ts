@@ -21,6 +21,7 @@ import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../../client/key-selection.t
 import { queryText, requestLine } from '../../client/responses.ts';
 import { BINDINGS } from '../../client/routes/bindings.ts';
 import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
+import type { Item } from '../http/batch.ts';
 import { type HttpContext, parseBody } from '../http/request.ts';
 import { checkRequest } from '../http/strict-request.ts';
 
@@ -47,6 +48,13 @@ const FORWARDED_HEADERS = new Set([
 const HOST_HEADERS = [RESTRICT_HEADER, QUEUED_BY_HEADER];
 /** Larger uploads are spooled to disk. */
 const MEMORY_BYTES = 1_048_576;
+
+const forwarded = (headers: Texts): Texts =>
+  Object.fromEntries(
+    Object.entries(headers).filter(([name, value]) =>
+      name === OPERATION_HEADER ? OPERATION_ID.test(value) : FORWARDED_HEADERS.has(name),
+    ),
+  );
 
 /** Returns the path and the query string. */
 export const targetOf = ({ route, path, query }: AgentRequest): string =>
@@ -95,11 +103,7 @@ export async function readRequest(
   // A host would resolve a dot segment, and serve another route.
   if (Object.values(path).some((value) => /^\.{0,2}$/.test(value)))
     throw new BzzzError('BAD_REQUEST', 'the request path contains "." or ".."');
-  const headers = Object.fromEntries(
-    Object.entries(c.req.header()).filter(([name, value]) =>
-      name === OPERATION_HEADER ? OPERATION_ID.test(value) : FORWARDED_HEADERS.has(name),
-    ),
-  );
+  const headers = forwarded(c.req.header());
   const closed = new AbortController();
   c.env.outgoing.once('close', () => closed.abort());
   const head = { route, path, query: c.req.query() as Texts, headers, signal: closed.signal };
@@ -110,7 +114,21 @@ export async function readRequest(
   );
   if (bytes !== undefined) return { ...head, binary: blobOf(bytes) };
   if (stream !== undefined) return { ...head, binary: await spool(stream, newFile) };
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new BzzzError('BAD_REQUEST', 'invalid body: expected an object');
-  return { ...head, body: { ...value } };
+  return { ...head, body: objectOf(value) };
+}
+
+function objectOf(value: unknown): AgentRequest['body'] {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return { ...value };
+  throw new BzzzError('BAD_REQUEST', 'invalid body: expected an object');
+}
+
+/** Like {@link readRequest}, for one request of a batch. @throws BAD_REQUEST. */
+export function batchedRequest(item: Item, signal: AbortSignal): AgentRequest {
+  const { route, query } = item;
+  const hasBody = BINDINGS[route]?.body !== undefined;
+  item.checkSyntax({ name: route, retry: retryOf(route), hasBody });
+  const head = { route, path: {}, query, headers: forwarded(item.headers), signal };
+  if (!hasBody) return head;
+  const { value, bytes } = item.readBody();
+  return bytes ? { ...head, binary: blobOf(bytes) } : { ...head, body: objectOf(value) };
 }

@@ -1,11 +1,13 @@
 /**
  * Formats the JSON bodies of error responses, and the envelope around results on UCXI routes. UCXI
- * is the part of the API that reads and writes records at `ucxl://` addresses. Pure.
+ * is the part of the API that reads and writes records at `ucxl://` addresses.
  * @module
  */
 
 import { challengeFor } from '../../auth/listener/authorization.ts';
+import type { Grant } from '../../auth/scope.ts';
 import type { BzzzError } from '../../base/errors.ts';
+import type { Logger } from '../../base/ports.ts';
 
 export interface ErrorContext {
   readonly path: string;
@@ -41,6 +43,14 @@ export function errorBody(error: BzzzError, at: ErrorContext): { error: object }
       ...(hint === undefined ? {} : { try: hint }),
     },
   };
+}
+
+/** Logs server errors as warnings, except for unauthenticated clients, which could fill the log. */
+export function logError(log: Logger, grant: Grant, error: BzzzError, at: ErrorContext): void {
+  const fields = { path: at.path, requestId: at.requestId, err: error };
+  if (error.http >= 500 && grant !== 'anyone')
+    log.warn({ ...fields, hint: error.hint }, `request failed: ${error.message}`);
+  else log.debug(fields, 'request rejected');
 }
 
 /**

@@ -4,6 +4,7 @@
  * `KeyRedundancy`, unless `NAMED` lists it. Adding a route or a field thus renames nothing. Pure.
  * @module
  */
+import { BATCH_TYPE } from '../../base/batches.ts';
 
 interface Schema {
   readonly $ref?: string;
@@ -17,7 +18,7 @@ interface Schema {
 }
 
 interface Body {
-  readonly content: Readonly<Record<string, { schema: Schema }>>;
+  readonly content?: Readonly<Record<string, { schema: Schema }>>;
 }
 
 interface Operation {
@@ -107,7 +108,7 @@ function bodiesOf({ paths }: Document): Map<string, { schema: Schema }> {
   const bodies = new Map<string, { schema: Schema }>();
   for (const operation of Object.values(paths).flatMap((methods) => Object.values(methods))) {
     const add = (suffix: string, body: Body | undefined): void => {
-      const json = body?.content['application/json'];
+      const json = body?.content?.['application/json'] ?? body?.content?.[BATCH_TYPE];
       if (json !== undefined) bodies.set(pascalCase(operation.operationId) + suffix, json);
     };
     add('Request', operation.requestBody);

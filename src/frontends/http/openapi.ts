@@ -8,6 +8,7 @@ import { z } from 'zod';
 import type { Operation } from '../../api/core/operation.ts';
 import { trustName } from '../../api/core/trust.ts';
 import { getPrometheusMetrics } from '../../api/operations/backends.ts';
+import { cancelBatched, openBatch } from '../../api/operations/batches.ts';
 import { CA_FILES } from '../../api/operations/ca-files.ts';
 import { subscribeToChannel } from '../../api/operations/channels.ts';
 import { eventQuery } from '../../api/operations/event-filter.ts';
@@ -16,6 +17,8 @@ import { consistencyParams, readContent, watchRecords } from '../../api/operatio
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import type { Route } from '../../api/routes.ts';
 import { flagParam, NO_QUERY } from '../../base/api-input.ts';
+import { BATCH_ID_HEADER, BATCH_PATH, BATCH_TYPE } from '../../base/batches.ts';
+import { batchLine } from '../../schemas/batch-schemas.ts';
 import { failure, readiness } from '../../schemas/schemas.ts';
 import {
   CONFLICTS_HEADER,
@@ -256,6 +259,34 @@ const snapshotOctets = () => ({
   },
 });
 
+const batch = () => ({
+  ...operationOf({ name: '', method: 'POST', path: BATCH_PATH, status: 200, operation: openBatch }),
+  responses: {
+    200: {
+      description: 'One line for each request, in the order in which they finish',
+      headers: {
+        [BATCH_ID_HEADER]: { description: 'The ID for canceling', schema: { type: 'string' } },
+      },
+      content: { [BATCH_TYPE]: { schema: schemaOf(batchLine, 'output') } },
+    },
+    default: refused,
+  },
+});
+
+const batchCancel = () => ({
+  ...operationOf({
+    name: '',
+    method: 'DELETE',
+    path: `${BATCH_PATH}/:id`,
+    status: 200,
+    operation: cancelBatched,
+  }),
+  responses: {
+    204: { description: 'The requests are canceled, or had finished' },
+    default: refused,
+  },
+});
+
 const readinessProbe = () => ({
   operationId: 'getReadyz',
   summary: 'Check that this host is ready to participate in sessions (readiness probe)',
@@ -307,6 +338,8 @@ export function inlineDocument(routes: readonly Route[], version: string): objec
     '/v1/channels/subscribe': { get: subscription() },
     '/v1/records/content': { get: contentOctets() },
     '/v1/snapshot': { get: snapshotOctets() },
+    [BATCH_PATH]: { post: batch() },
+    [`${BATCH_PATH}/{id}`]: { delete: batchCancel() },
     '/readyz': { get: readinessProbe() },
     '/metrics': { get: prometheus },
   };

@@ -9,6 +9,7 @@ import type { Context } from 'hono';
 import type { ApiRequest, RequestBody } from '../../api/api.ts';
 import type { Operation } from '../../api/core/operation.ts';
 import { clientIdentity } from '../../auth/client-identity.ts';
+import type { RequestKind } from '../../auth/listener/request-slots.ts';
 import type { Grant } from '../../auth/scope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { parseJsonBytes } from '../../base/json-text.ts';
@@ -70,6 +71,12 @@ export function senderOf(c: HttpContext): string {
   const grant = c.get('grant');
   if (grant === 'anyone') return `client ${c.env.incoming.socket.remoteAddress}`;
   return typeof grant === 'string' ? grant : (grant.sender ?? grant.actor);
+}
+
+/** Returns the kind of concurrency slot that an operation takes. */
+export function slotKindOf({ retry, isWaiting }: Operation): RequestKind {
+  if (retry === 'joined') return 'key operation';
+  return isWaiting ? 'lock request' : 'request';
 }
 
 /** Like {@link apiRequest}, for a route of the native API, which refuses what it would ignore. */

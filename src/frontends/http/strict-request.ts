@@ -3,7 +3,7 @@
  * parameter, a body, and headers that ask for a guarantee. The daemon and the agents share it.
  * @module
  */
-import type { IncomingMessage } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Context } from 'hono';
 import { NO_QUERY, validate } from '../../base/api-input.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -20,7 +20,7 @@ import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../../client/key-selection.t
 import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
 import { readBody } from './body.ts';
 
-interface RouteFacts {
+export interface RouteFacts {
   /** Such as `POST /v1/sign`. */
   readonly name: string;
   readonly retry: Retry;
@@ -49,8 +49,8 @@ const ACCEPTED = new Map<string, (route: RouteFacts) => boolean>([
 const REFUSED = /^(?:(?:x-)?bzzz-.*|if-match|if-unmodified-since|content-(?:encoding|range))$/;
 
 /** @throws BAD_REQUEST. */
-function checkHeaders(c: Context, route: RouteFacts): void {
-  for (const [name, value] of Object.entries(c.req.header())) {
+export function checkHeaders(headers: IncomingHttpHeaders, route: RouteFacts): void {
+  for (const [name, value] of Object.entries(headers)) {
     const accepts = ACCEPTED.get(name);
     if (accepts === undefined && (!REFUSED.test(name) || value === 'identity')) continue;
     if (!accepts?.(route)) {
@@ -65,18 +65,22 @@ function checkHeaders(c: Context, route: RouteFacts): void {
 }
 
 /** The transit API has none of the native API's features that a header asks for. */
-export const checkTransitHeaders = (c: Context): void =>
-  checkHeaders(c, { name: `${c.req.method} ${c.req.path}`, retry: 'if-unsent' });
+export const checkTransitHeaders = (c: Context, { headers }: IncomingMessage): void =>
+  checkHeaders(headers, { name: `${c.req.method} ${c.req.path}`, retry: 'if-unsent' });
 
-/** Hono drops everything after a `#`, and all but the first value of a parameter. */
-function checkUrl(c: Context): void {
-  if (c.req.url.includes('#')) {
+/**
+ * Hono drops everything after a `#`, and all but the first value of a parameter.
+ * @throws BAD_REQUEST.
+ */
+export function checkUrl(url: string, parameters: URLSearchParams): void {
+  if (url.includes('#')) {
     throw new BzzzError('BAD_REQUEST', 'the request URL contains "#"', {
       hint: 'percent-encode the values of query parameters',
     });
   }
-  for (const [name, values] of Object.entries(c.req.queries())) {
-    if (new Set(values).size === 1) continue;
+  const first = new Map<string, string>();
+  for (const [name, value] of parameters) {
+    if (first.getOrInsert(name, value) === value) continue;
     throw new BzzzError('BAD_REQUEST', `the query specifies more than one ${name}`, {
       hint: 'specify each parameter only once',
     });
@@ -99,7 +103,8 @@ export async function checkRequest(
   incoming: IncomingMessage,
   route: RouteFacts & { readonly hasBody: boolean },
 ): Promise<void> {
-  checkUrl(c);
-  checkHeaders(c, route);
+  const { url } = c.req;
+  checkUrl(url, new URLSearchParams(/\?.*/s.exec(url)?.[0]));
+  checkHeaders(incoming.headers, route);
   if (!route.hasBody) await checkNoBody(incoming);
 }

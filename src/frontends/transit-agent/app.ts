@@ -48,7 +48,7 @@ function backendOf({ clock, calls }: AppDeps, c: AgentContext, isAuthenticated: 
       return bytes.length === 0 ? null : parseJson(bytes, limit);
     },
     async invoke({ name, key = '', predecessors = [], ...call }, respond) {
-      checkTransitHeaders(c);
+      checkTransitHeaders(c, c.env.incoming);
       call.checkSyntax?.();
       const body = (await call.readBody?.()) ?? {};
       return respond(await calls[name]({ ...request, key, predecessors, body }));

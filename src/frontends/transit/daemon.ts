@@ -76,7 +76,7 @@ export function transitEndpoint(deps: TransitDeps, c: Context): TransitEndpoint 
       invoke(call, respond) {
         const item: ApiRequest = {
           ...request,
-          ...(onTransferred && !call.isLaterItem && { onTransferred }),
+          ...(call.isLaterItem ? { batch: {} } : onTransferred && { onTransferred }),
           label,
           params: {
             ...(call.key !== undefined && { name: call.key }),

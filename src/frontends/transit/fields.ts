@@ -64,9 +64,11 @@ const PAYLOADS = ['plaintext', 'input'];
 const isUnset = (name: string, value: unknown): boolean =>
   value === null || value === false || (value === '' && !PAYLOADS.includes(name));
 
+const anyFields = z.looseObject({});
+
 /** Returns the fields that are set. @throws BAD_REQUEST unless the value is an object. */
 function setFields(what: string, value: unknown): Fields {
-  const fields = Object.entries(validate(what, z.looseObject({}), value));
+  const fields = Object.entries(validate(what, anyFields, value));
   return Object.fromEntries(fields.filter(([name, one]) => !isUnset(name, one)));
 }
 

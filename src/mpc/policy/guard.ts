@@ -16,6 +16,7 @@ import {
 } from '../../access/permissions.ts';
 import {
   type Approval,
+  type RequestedSignature,
   requestHash,
   type Subject,
   serialsHash,
@@ -276,19 +277,47 @@ function whyNotCovered(
   return other && `is for another ${other}`;
 }
 
+function signingDifference(
+  requested: RequestedSignature,
+  key: KeyInfo,
+  content: SigningRequest | undefined,
+): string | undefined {
+  if (requested.publicKey && !equalBytes(requested.publicKey, key.groupKey)) return 'public key';
+  if (content === undefined) return undefined;
+  if (!equalBytes(requested.messageHash, content.messageHash)) return 'message';
+  const options = refusing('evidence', key, () => parseOptions(key, requested as OptionFields));
+  const [wanted, actual] = [optionFields(options), optionFields(content.options)];
+  if (wanted.hash !== actual.hash) return 'hash function';
+  if (wanted.path !== actual.path) return 'derivation path';
+  return (requested.note ?? '') === (content.meta ?? '') ? undefined : 'note';
+}
+
+/** One item must match in all of its fields. An invalid item does not void the others. */
+function listDifference(
+  items: readonly RequestedSignature[],
+  key: KeyInfo,
+  content: SigningRequest | undefined,
+): string | undefined {
+  let difference: string | undefined = 'message';
+  for (const item of items) {
+    if (content && !equalBytes(item.messageHash, content.messageHash)) continue;
+    try {
+      difference = signingDifference(item, key, content);
+    } catch (thrown) {
+      if (!(thrown instanceof BzzzError)) throw thrown;
+      difference = 'hash function or derivation path';
+    }
+    if (difference === undefined) break;
+  }
+  return difference;
+}
+
 /** Names the first part of an operation that the user did not request. */
 function differenceOf(subject: Subject, { key, operation }: KeyRequest): string | undefined {
-  if (subject.action === 'sign' && operation.action === 'sign') {
-    const { content } = operation;
-    if (subject.publicKey && !equalBytes(subject.publicKey, key.groupKey)) return 'public key';
-    if (content === undefined) return undefined;
-    if (!equalBytes(subject.messageHash, content.messageHash)) return 'message';
-    const options = refusing('evidence', key, () => parseOptions(key, subject as OptionFields));
-    const [wanted, actual] = [optionFields(options), optionFields(content.options)];
-    if (wanted.hash !== actual.hash) return 'hash function';
-    if (wanted.path !== actual.path) return 'derivation path';
-    return (subject.note ?? '') === (content.meta ?? '') ? undefined : 'note';
-  }
+  if (subject.action === 'sign' && operation.action === 'sign')
+    return signingDifference(subject, key, operation.content);
+  if (subject.action === 'sign-list' && operation.action === 'sign')
+    return listDifference(subject.items, key, operation.content);
   if (subject.action === 'revoke' && operation.action === 'revoke') {
     if ((subject.note ?? '') !== (operation.note ?? '')) return 'note';
     const isSame = equalBytes(subject.serialsHash, serialsHash(operation.serials));
@@ -323,6 +352,8 @@ export function approverOf(
   const { body } = approval;
   const refusal = (why: string): BzzzError =>
     userRefusal('approver', key, `user ${user.name} ${why}`);
+  // The approver would see one message, and approve all of them.
+  if (request.subject.action === 'sign-list') throw refusal('cannot approve a list of messages');
   if (user.name === request.user) throw refusal('cannot approve their own request');
   if (!mayUseKey(list, user, { scope: 'approve', keyId: key.keyId }))
     throw refusal(`may not approve requests for key ${key.name}`);

@@ -21,6 +21,7 @@ import { memoryWrites } from '../../../src/client/write-store.ts';
 import { apiAgentApp } from '../../../src/frontends/api-agent/app.ts';
 import { listen, tokenCheck } from '../../../src/frontends/http-agent/listener.ts';
 import { until } from '../../support/cluster.ts';
+import { signedByTestKey } from '../../support/sign-response.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const BINARY = { 'content-type': 'application/octet-stream' };
@@ -353,4 +354,33 @@ it('closes pipelined streams when the program disconnects', async () => {
   socket.destroy();
   await until('the streams are closed', () => sent.every(({ signal }) => signal.aborted), 3_000);
   expect(progress.frames).toBeLessThan(64);
+});
+
+it('checks each request of a batch like a single one', async () => {
+  const { ask, sent } = await start(
+    (_host, { method }) =>
+      method === 'POST'
+        ? json(signedByTestKey('genuine'))
+        : response('application/json', ['{\n"version": 1\n}']),
+    { hasLogin: false },
+  );
+  const signing = { method: 'POST', path: '/v1/sign?key=k' };
+  const requests = [
+    { ...signing, bytes: btoa('genuine') },
+    { ...signing, bytes: btoa('forged') },
+    { method: 'GET', path: '/v1/records/get?address=a' },
+    { method: 'POST', path: '/v1/leave' },
+  ];
+  const { text } = await ask('POST /v1/batch', JSON.stringify({ requests }));
+  const lines = text
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  expect(lines.sort((a, b) => a.index - b.index)).toMatchObject([
+    { status: 200, body: { signature: signedByTestKey('genuine').signature } },
+    { body: { error: { message: expect.stringContaining('false signature') } } },
+    { status: 200, body: { version: 1 } },
+    { status: 400 },
+  ]);
+  expect(sent.map(({ path }) => path)).not.toContain('/v1/leave');
 });

@@ -1,6 +1,6 @@
 /** The decision whether a user may use a key, one rule at a time. */
 import { describe, expect, it } from 'vitest';
-import type { Subject } from '../../../src/access/statements.ts';
+import type { RequestedSignature, Subject } from '../../../src/access/statements.ts';
 import type { User } from '../../../src/access/types.ts';
 import { StatementVerifier } from '../../../src/access/verifier.ts';
 import type { KeyId, PeerId } from '../../../src/base/brands.ts';
@@ -245,6 +245,21 @@ describe('G1: a guarded key', () => {
     await expect(ask({ hash: 'keccak256' })).rejects.toThrow('another derivation path');
   });
 
+  it('accepts a signed list only if one of its items matches in every field', async () => {
+    const { messageHash } = subject;
+    const ask = (...items: RequestedSignature[]) =>
+      decide({ subject: { action: 'sign-list', key: 'release', items } });
+    await ask({ messageHash: one }, { messageHash, path: 'invalid' }, { messageHash });
+    await expect(ask({ messageHash: one }, { messageHash: two })).rejects.toThrow(
+      'another message',
+    );
+    await expect(ask({ messageHash: one }, { messageHash, path: 'm/1' })).rejects.toThrow('path');
+    await expect(ask({ messageHash: one }, { messageHash, note: 'a' })).rejects.toThrow('note');
+    await expect(ask({ messageHash, publicKey: one })).rejects.toThrow('another public key');
+    const other = { action: 'sign-list', key: 'other', items: [{ messageHash }] } as const;
+    await expect(decide({ subject: other })).rejects.toThrow('another key');
+  });
+
   it('binds the ciphertext', async () => {
     const operation = { action: 'decrypt', label: 'db', point: one } as const;
     const ask = (change: object) => decide({ subject: { ...operation, ...change } }, { operation });
@@ -286,6 +301,13 @@ describe('G2: a key with two approvals', () => {
     ['an administrator', { approvers: ['lead0', 'root'] }, 'may not approve'],
     ['an expired user', { approvers: ['lead0', 'former'] }, 'expired'],
     ['a removed user', { approvers: ['lead0', 'gone'] }, 'no user of this cluster'],
+    [
+      'a list of messages',
+      {
+        subject: { action: 'sign-list', key: 'release', items: [{ messageHash: sha256(message) }] },
+      },
+      'cannot approve a list',
+    ],
     ['other requests', { approval: { request: '00'.repeat(32) } }, 'another request'],
     ['other key names', { approval: { key: 'other' } }, 'another key'],
     ['other key IDs', { approval: { keyId: otherId } }, 'another key'],

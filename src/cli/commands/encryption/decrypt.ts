@@ -25,7 +25,7 @@ import { retryAcrossRestarts, whileDeciding } from '../signing/session-progress.
 import { findDecryptionKey } from './hosts.ts';
 
 function isDecrypting(points: readonly Uint8Array[], subject: Subject): boolean {
-  if (subject.action === 'sign' || subject.action === 'revoke') return false;
+  if (subject.action !== 'decrypt' && subject.action !== 'decrypt-age') return false;
   const requested = subject.action === 'decrypt' ? [subject.point] : subject.shares;
   return Buffer.concat(requested).equals(Buffer.concat(points));
 }

@@ -1,0 +1,326 @@
+/**
+ * Request coalescing for one host (base/batches.ts). A call that finds its lane idle leaves at once.
+ * Otherwise it leaves at the end of this turn of the event loop, in one batch with the lane's other new
+ * calls. It never waits for an earlier request.
+ *
+ * Each call gets the response that it would get alone, as soon as the host has finished it. The
+ * dispatcher therefore applies its timeouts and its failover as to any other request.
+ * @module
+ */
+import {
+  BATCH_CONTENT_BYTES,
+  BATCH_ID_HEADER,
+  BATCH_LIMIT_HEADER,
+  BATCH_PATH,
+  BATCH_REQUESTS,
+  BATCH_TYPE,
+  BATCHED_HEADERS,
+  isBatchRoute,
+} from '../base/batches.ts';
+import { BoundedMap } from '../base/bounded-map.ts';
+import { BzzzError } from '../base/errors.ts';
+import type { Clock } from '../base/ports.ts';
+import type { BatchPart, Host, HostRequest, HostResponse } from './host.ts';
+import type { Flow, Lane } from './lanes.ts';
+import { readBytes } from './responses.ts';
+import { onAbort } from './signals.ts';
+
+/** Rejects a call that the host has refused only as part of a batch. It must queue again, alone. */
+export const ALONE = new BzzzError('BUSY', 'the request must be sent alone');
+
+/** The paths and bodies of one batch. On a slow link, each call waits for the upload of all. */
+const MAX_REQUEST_BYTES = 65_536;
+const MAX_PATH_LENGTH = 8_192;
+const MAX_RESPONSE_BYTES = 4 * BATCH_REQUESTS * BATCH_CONTENT_BYTES;
+/** After a call was refused in a batch, the others of its flow go alone for this long. */
+const PAUSE_MS = 10_000;
+const MAX_PAUSED_FLOWS = 1_000;
+const JSON_TYPE = 'application/json';
+
+/** A call's place in its host's queue. */
+export interface Seat {
+  readonly flow: Flow;
+  /** Reports whether the call is a *rider*, which uses a connection that another call accounts for. */
+  ride(isRider: boolean): void;
+}
+
+interface Item extends Seat {
+  readonly request: HostRequest & BatchPart;
+  readonly resolve: (response: HostResponse | Promise<HostResponse>) => void;
+  readonly reject: (error: unknown) => void;
+  stopListening?: () => void;
+}
+
+interface Batch {
+  /** The calls that still want a response. All but the first are riders. */
+  readonly open: Set<Item>;
+  bytes: number;
+  /** Set once the batch has left. */
+  onAbort?: (item: Item) => void;
+}
+
+const isBatchable = (request: HostRequest): request is HostRequest & BatchPart => {
+  const { method, path, headers = {}, body } = request;
+  return (
+    request.isRepeatable &&
+    isBatchRoute(`${method} ${path.split('?', 1)[0]}`) &&
+    path.length <= MAX_PATH_LENGTH &&
+    (body === undefined || ('length' in body && body.length <= BATCH_CONTENT_BYTES)) &&
+    Object.keys(headers).every(
+      (name) => name === 'content-type' || name === 'accept' || BATCHED_HEADERS.includes(name),
+    )
+  );
+};
+
+/** @param evidence the signed requests to which the parts refer. */
+export function encodeBatch(parts: readonly BatchPart[], evidence?: readonly string[]): Uint8Array {
+  const requests = parts.map(({ method, path, headers: all = {}, body, evidence }) => {
+    const { 'content-type': type, accept: _, ...headers } = all;
+    const content =
+      type === JSON_TYPE
+        ? { body: JSON.parse(new TextDecoder().decode(body)) }
+        : { bytes: body?.toBase64() };
+    return { method, path, headers, ...content, evidence };
+  });
+  return new TextEncoder().encode(JSON.stringify({ requests, evidence }));
+}
+
+export class Batcher {
+  readonly #host: Host;
+  readonly #clock: Clock;
+  readonly #defer: (work: () => void) => void;
+  /** The most calls in a batch. It is 0 until the host has announced that it accepts batches. */
+  #limit = 0;
+  /** The batches that have not left yet. */
+  readonly #next = new Map<Lane, Batch>();
+  /** The number of calls that were sent alone, and have no response yet. */
+  readonly #single = new Map<Lane, number>();
+  /** The lanes that last sent a batch. Its calls end together, so their successors come together. */
+  readonly #bursts = new Set<Lane>();
+  readonly #pausedUntil = new BoundedMap<string, number>(MAX_PAUSED_FLOWS);
+
+  /** @param defer runs its argument once the calls that are ready now have been made. */
+  constructor(host: Host, clock: Clock, defer: (work: () => void) => void) {
+    this.#host = host;
+    this.#clock = clock;
+    this.#defer = defer;
+  }
+
+  accepts({ lane, key }: Flow): boolean {
+    return this.#limit > 1 && (this.#pausedUntil.get(`${lane} ${key}`) ?? 0) <= this.#clock.now();
+  }
+
+  /**
+   * Like `Host.send`.
+   * @param seat undefined for a call that must go alone.
+   * @throws ALONE.
+   */
+  send(request: HostRequest, seat: Seat | undefined): Promise<HostResponse> {
+    if (seat === undefined || !isBatchable(request)) return this.#exchange(request);
+    const { lane } = seat.flow;
+    const isIdle = !this.#single.get(lane) && !this.#next.has(lane) && !this.#bursts.has(lane);
+    if (isIdle || !this.accepts(seat.flow)) return this.#sendSingle(request, lane);
+    return new Promise((resolve, reject) => this.#add({ ...seat, request, resolve, reject }));
+  }
+
+  async #exchange(request: HostRequest): Promise<HostResponse> {
+    const response = await this.#host.send(request);
+    const limit = Number(response.headers?.[BATCH_LIMIT_HEADER]);
+    if (limit >= 0) this.#limit = Math.min(limit, BATCH_REQUESTS);
+    return response;
+  }
+
+  #sendSingle(request: HostRequest, lane: Lane): Promise<HostResponse> {
+    const count = (change: number) =>
+      this.#single.set(lane, (this.#single.get(lane) ?? 0) + change);
+    count(1);
+    return this.#exchange(request).finally(() => count(-1));
+  }
+
+  #add(item: Item): void {
+    const { lane } = item.flow;
+    const { path, body, signal } = item.request;
+    const batch = this.#next.get(lane) ?? { open: new Set(), bytes: 0 };
+    const flush = (): void => {
+      if (this.#next.get(lane) !== batch) return;
+      this.#next.delete(lane);
+      this.#flush(batch, lane);
+    };
+    if (!this.#next.has(lane)) this.#defer(flush);
+    this.#next.set(lane, batch);
+    batch.bytes += path.length + (body?.length ?? 0);
+    if (batch.open.add(item).size > 1) item.ride(true);
+    item.stopListening = onAbort(() => {
+      remove(batch, item);
+      item.reject(signal.reason);
+      batch.onAbort?.(item);
+    }, signal);
+    if (batch.open.size >= this.#limit || batch.bytes >= MAX_REQUEST_BYTES) flush();
+  }
+
+  #flush(batch: Batch, lane: Lane): void {
+    const [first, second] = batch.open;
+    if (second !== undefined) {
+      this.#bursts.add(lane);
+      void this.#sendBatch(batch);
+      return;
+    }
+    this.#bursts.delete(lane);
+    if (first === undefined) return;
+    remove(batch, first);
+    first.resolve(this.#sendSingle(first.request, lane));
+  }
+
+  /** Settles each of the batch's calls, and never rejects. */
+  async #sendBatch(batch: Batch): Promise<void> {
+    const items = [...batch.open];
+    const parts = items.map(({ request }) => request);
+    const [sending, ended] = [new AbortController(), new AbortController()];
+    const cancellation = new Cancellation(this.#host, this.#defer, ended.signal);
+    /** The host is still working on these, although their calls have ended. */
+    const abandoned = new Set<number>();
+    const closeIfUseless = (reason?: unknown): void => {
+      if (batch.open.size > 0 || abandoned.size === 0) return;
+      ended.abort();
+      sending.abort(reason);
+    };
+    batch.onAbort = (item) => {
+      const index = items.indexOf(item);
+      abandoned.add(index);
+      cancellation.add(index);
+      closeIfUseless(item.request.signal.reason);
+    };
+    const onResend = (): void => {
+      for (const { request } of batch.open) request.onResend?.();
+    };
+    let error: unknown;
+    try {
+      const response = await this.#exchange({
+        method: 'POST',
+        path: BATCH_PATH,
+        headers: { 'content-type': JSON_TYPE },
+        body: encodeBatch(parts),
+        parts,
+        signal: sending.signal,
+        isRepeatable: true,
+        onResend,
+      });
+      if (response.status !== 200 || response.type !== BATCH_TYPE) {
+        // Alone, each call gets its own error, or passes a proxy that refuses only batches.
+        await readBytes(response, MAX_RESPONSE_BYTES);
+        if (response.status >= 500) onResend();
+        this.#limit = 0;
+        for (const item of batch.open) this.#sendAgain(batch, item);
+        return;
+      }
+      const { [BATCH_ID_HEADER]: id, ...shared } = response.headers ?? {};
+      cancellation.start(String(id));
+      for await (const lines of linesOf(response.chunks)) {
+        for (const line of lines) {
+          const { index, status, headers, body } = JSON.parse(line);
+          const item = items[index];
+          abandoned.delete(index);
+          if (item === undefined || !batch.open.has(item)) continue;
+          if (body.error?.details?.alone === true) {
+            this.#sendAgain(batch, item);
+            continue;
+          }
+          const own = { ...shared, ...headers, 'content-type': JSON_TYPE };
+          remove(batch, item);
+          item.resolve({ status, type: JSON_TYPE, headers: own, chunks: chunksOf(body) });
+        }
+        closeIfUseless();
+      }
+    } catch (thrown) {
+      error = thrown;
+    } finally {
+      // A reason saves the creation of an exception.
+      ended.abort(ALONE);
+    }
+    for (const item of batch.open) {
+      remove(batch, item);
+      item.reject(error instanceof BzzzError ? error : incompleteError(this.#host.name, error));
+    }
+  }
+
+  #sendAgain(batch: Batch, item: Item): void {
+    const { lane, key } = item.flow;
+    this.#pausedUntil.set(`${lane} ${key}`, this.#clock.now() + PAUSE_MS);
+    remove(batch, item);
+    item.reject(ALONE);
+  }
+}
+
+/** The batch keeps its connection until its last call ends, so one of them must account for it. */
+function remove({ open }: Batch, item: Item): void {
+  item.stopListening?.();
+  open.delete(item);
+  const [first] = open;
+  first?.ride(false);
+}
+
+/** Tells a host which requests of a batch are no longer wanted, with one request at a time. */
+class Cancellation {
+  readonly #host: Host;
+  readonly #defer: (work: () => void) => void;
+  readonly #ended: AbortSignal;
+  readonly #indexes: number[] = [];
+  #id: string | undefined;
+  #isSending = false;
+
+  constructor(host: Host, defer: (work: () => void) => void, ended: AbortSignal) {
+    this.#host = host;
+    this.#defer = defer;
+    this.#ended = ended;
+  }
+
+  start(id: string): void {
+    this.#id = id;
+    void this.#send();
+  }
+
+  add(index: number): void {
+    // Calls often share a signal. If none is left afterwards, closing the connection cancels all.
+    if (this.#indexes.push(index) === 1) this.#defer(() => void this.#send());
+  }
+
+  async #send(): Promise<void> {
+    if (this.#id === undefined || this.#isSending) return;
+    this.#isSending = true;
+    while (this.#indexes.length > 0 && !this.#ended.aborted) {
+      const path = `${BATCH_PATH}/${encodeURIComponent(this.#id)}?indexes=${this.#indexes.splice(0)}`;
+      await this.#host
+        .send({ method: 'DELETE', path, signal: this.#ended, isRepeatable: true })
+        .then(readBytes)
+        // The requests then end with the batch's connection.
+        .catch(() => undefined);
+    }
+    this.#isSending = false;
+  }
+}
+
+/** Yields the complete lines of each chunk together. @throws if the response is too long. */
+async function* linesOf(chunks: HostResponse['chunks']): AsyncGenerator<readonly string[]> {
+  const decoder = new TextDecoder();
+  let rest = '';
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    if (bytes > MAX_RESPONSE_BYTES) throw new RangeError('the response is too long');
+    const lines = decoder.decode(chunk, { stream: true }).split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop() ?? '';
+    yield lines;
+  }
+}
+
+async function* chunksOf(body: unknown): AsyncGenerator<Uint8Array> {
+  yield new TextEncoder().encode(JSON.stringify(body));
+}
+
+const incompleteError = (name: string, cause: unknown): BzzzError =>
+  new BzzzError('DAEMON_UNREACHABLE', `incomplete response from ${name}`, {
+    why: 'its response to a batch is malformed, or omits this request',
+    details: { sent: true },
+    cause,
+  });
