@@ -45,7 +45,7 @@ const restMs = whole('rest-seconds', 0) * 1_000;
 const TARGET_RATIO = 1.5;
 const HEARTBEATS = 5;
 const COUNTER_CLIENTS = 32;
-/** The counter changes its host after this many writes, because each host has a rate limit. */
+/** The counter changes its host after this many writes. */
 const TURN = 5_000;
 const KEEP = 10;
 /** Long enough for the heartbeats to outlive the measurements, during which nothing is written. */

@@ -42,8 +42,8 @@ interface PathPart {
   readonly trailingSlash: boolean;
 }
 
-/** Each layer that a request passes through parses its address again. */
-const recent = new BoundedMap<string, UcxlAddress>(128);
+/** Each layer that a request passes through parses its address again. This covers the requests in flight. */
+const recent = new BoundedMap<string, UcxlAddress>(1_024);
 
 /**
  * Parses a concrete address or a pattern.

@@ -132,8 +132,11 @@ export class QuorumReader {
     const hedgeMs = Math.min(HEDGE.maxMs, Math.max(HEDGE.minMs, HEDGE.factor * this.#averageMs));
     const synced = new Map<PeerId, SyncStatus>();
     const responses = new Map<PeerId, R>();
-    const respondersWith = (test: (response: R) => boolean): Responders =>
-      new Map([...responses].flatMap(([peer, one]) => (test(one) ? [[peer, one.status]] : [])));
+    const respondersWith = (test: (response: R) => boolean): Responders => {
+      const responders = new Map<PeerId, SyncStatus>();
+      for (const [peer, one] of responses) if (test(one)) responders.set(peer, one.status);
+      return responders;
+    };
     const asked = new Set<PeerId>();
     const pending = new Set<PeerId>();
     let wake = (): void => {};
