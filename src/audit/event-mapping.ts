@@ -36,6 +36,8 @@ export interface SessionMetadata extends Attribution {
   readonly hash?: string;
   readonly path?: string;
   readonly meta?: string | undefined;
+  /** The number of requests in a signing session that has several. Each has entries of its own. */
+  readonly items?: number;
   /** The client that asked, according to the requester or to the host that relayed the request. */
   readonly claimedClient?: string;
   readonly relayedBy?: string;
@@ -187,6 +189,10 @@ export function toAuditEvent(
 ): AuditEvent | undefined {
   // A host that took no part knows only that no ending reached it. The session may have succeeded.
   if (kind === 'session.expired' && lookup(String(data.sessionId))?.isObserved) return undefined;
+  if (kind === 'audit.item') {
+    const item = { ...data, action: 'key.signed' } as unknown as SessionMetadata;
+    return sessionEndEvent(data.outcome as Outcome, data, () => item);
+  }
   const end = SESSION_OUTCOMES[kind];
   if (end !== undefined) return sessionEndEvent(end, data, lookup);
   if (kind === 'approval.decided') return decisionEvent(data);
@@ -216,7 +222,7 @@ function sessionEndEvent(
   const sessionId = textOf(data.sessionId);
   if (sessionId === undefined || data.author !== undefined) return undefined;
   const known = lookup(sessionId);
-  if (known === undefined) return undefined;
+  if (known === undefined || (known.items !== undefined && outcome === 'ok')) return undefined;
   const { action, requester, key, ...rest } = known;
   return {
     actor: requester,
@@ -231,6 +237,7 @@ function sessionEndEvent(
         'purpose',
         'hash',
         'path',
+        'items',
       ]),
       ...summaryOf(data),
       ...detailsOf(data, ['sessionId', 'code', 'message', 'culprits']),
@@ -253,7 +260,13 @@ function decisionEvent(data: Data): AuditEvent {
 
 /** Whether this kind of event is listed, as either audited or not audited. */
 export const isClassified = (kind: string): boolean =>
-  ['approval.decided', 'audit.contributed', 'audit.requested', 'audit.result'].includes(kind) ||
+  [
+    'approval.decided',
+    'audit.contributed',
+    'audit.item',
+    'audit.requested',
+    'audit.result',
+  ].includes(kind) ||
   kind in AUDITED ||
   kind in NOT_AUDITED ||
   kind.replace(/\..*/, '.*') in NOT_AUDITED;

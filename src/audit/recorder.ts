@@ -45,7 +45,7 @@ import { REPORT_INTERVAL_MS, type ViolationKind, Violations } from './violations
 const MAX_BUFFERED = 1_024;
 
 /** The number of recent messages whose descriptions are added to `key.sign` and `key.signed` rows. */
-const RECENT_MESSAGES = 1_024;
+const RECENT_MESSAGES = 4_096;
 
 /** ECDSA keys parse the same bytes differently under each hash. */
 const messageId = ({
@@ -162,6 +162,9 @@ const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAU
 
 /** A conflict with a CA's state is no violation by the requester. */
 const BLAMELESS = [...CA_CONFLICTS.values()];
+
+const isRefusal = (kind: string, { outcome }: Readonly<Record<string, unknown>>): boolean =>
+  kind === 'session.refused' || (kind === 'audit.item' && outcome === 'refused');
 
 const isForbidden = ({ actor }: AuditEvent, { code, message }: Readonly<Record<string, unknown>>) =>
   actor !== 'self' &&
@@ -322,7 +325,7 @@ export class Recorder {
       if (typeof peer === 'string') this.recordViolation(peer as PeerId, 'shares', reason);
     } else if (kind === 'key.invalid-partial') {
       this.recordViolation(data.peerId as PeerId, 'shares', 'sent an invalid partial result');
-    } else if (kind === 'session.refused' && event !== undefined && isForbidden(event, data)) {
+    } else if (isRefusal(kind, data) && event !== undefined && isForbidden(event, data)) {
       this.recordViolation(event.actor as PeerId, 'requests', String(data.message));
     }
   }

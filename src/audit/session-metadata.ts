@@ -31,8 +31,9 @@ export const sessionMetadata =
     if (known === undefined) return undefined;
     const { proposal } = known.signed;
     const { proposer, keyId = known.view.keyId } = proposal;
-    const { purpose, messageHash }: Proposal & { purpose?: string; messageHash?: Uint8Array } =
-      proposal;
+    const { purpose }: Proposal & { purpose?: string } = proposal;
+    const items = isSigning(known.signed) ? known.signed.proposal.items : [];
+    const only = items.length === 1 ? items[0] : undefined;
     return {
       action: proposalType(proposal).auditAction,
       requester: proposer === self ? 'self' : proposer,
@@ -40,8 +41,8 @@ export const sessionMetadata =
       key: keyNameOf(known.signed, keyring),
       keyId,
       purpose: purpose === '' ? undefined : purpose,
-      messageHash: messageHash && toHex(messageHash),
-      ...(isSigning(known.signed) && optionFields(optionsOf(known.signed.proposal))),
+      ...(only && { messageHash: toHex(only.messageHash), ...optionFields(optionsOf(only)) }),
+      ...(items.length > 1 && { items: items.length }),
       meta: known.meta,
       ...known.client,
     };

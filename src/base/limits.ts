@@ -143,6 +143,12 @@ export const LIMITS = {
   nameBytes: 63,
   requesters: 64,
   activeSessions: 256,
+  /**
+   * The items of a FROST signing session times the key's threshold. It bounds the work of one step
+   * and the size of a signing package.
+   */
+  sharesPerSession: 128,
+  ecdsaItemsPerSession: 4,
   sessionEventsPerAuthor: 64,
   /** Sessions in the history. The oldest finished session is evicted first. */
   sessionHistory: 1_024,

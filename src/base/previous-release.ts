@@ -20,6 +20,12 @@ export const omittedByPreviousRelease = <T>(schema: { exactOptional(): T }): T =
 /** Marks a field of a message that only a host of 0.7 reads, and that it requires. */
 export const readByPreviousRelease = <T>(schema: T): T => schema;
 
+/**
+ * A holder of 0.7 lacks the tag `groups/1`. It reads only signing proposals of version 1
+ * (mpc/protocols/sign/legacy.ts), and issues at most this many nonce pairs at once.
+ */
+export const SINGLE_ITEM_HOLDERS = { batchPairs: 32 } as const;
+
 /** A host of 0.7 requires this field in an announcement, but does not read it. */
 export const ANNOUNCED_CONFIG_HASH = { configHash: '' } as const;
 

@@ -83,6 +83,7 @@ export async function openParty(core: Core, deps: Deps): Promise<Party> {
       nameOf: (peer) => network.names.reference(peer),
       removedAt: (peer) => roster.chain.membership.removed.get(peer),
       reach: reachPort(network),
+      tags: network.tags,
       access: { lists: users.accessLists, verifier: users.verifier },
       authority: cas.authorities,
       records: recordsPort(records),

@@ -22,7 +22,7 @@ export const SESSION_EVENTS: HelpTable = {
         ],
         [
           'session.completed',
-          'The host has the signature or the new key. Fields: `signers`, `what`.',
+          'The host has the new key, or at least one of the signatures. Fields: `signers`, `what`.',
         ],
         [
           'session.failed',
@@ -69,10 +69,14 @@ export const SESSION_EVENTS: HelpTable = {
           'Optional. The hosts that provably violated the protocol, and those that did not respond.',
         ],
         ['idleMs', 'The time since the last progress'],
+        [
+          'items',
+          'The number of requests that share the session. In every event of a signing session.',
+        ],
         ['signers', 'The hosts whose shares made the signature. Only for signatures.'],
         [
           'what',
-          "The message's format (`form`) and a one-line summary (`text`). Only in this host's own events, and only if it took part in signing.",
+          "The message's format (`form`) and a one-line summary (`text`). Only in this host's own events, and only if it took part in a session with one request.",
         ],
       ],
     ],

@@ -504,6 +504,13 @@ export const session = z.strictObject({
   initiator: peerId,
   /** The host that requested the signature or decryption. */
   requester: peerId.optional(),
+  items: z
+    .array(z.strictObject({ messageHash: hex, ...optionFields, requestId: hex, meta }))
+    .optional()
+    .meta({
+      description:
+        'The requests of a signing session that has several. A session with one request has these fields itself.',
+    }),
   /** Signing only: SHA-256 of the message. */
   messageHash: hex.optional(),
   ...optionFields,

@@ -54,7 +54,7 @@ export type PolicyHook = (input: PolicyInput) => Promise<PolicyDecision>;
 
 function policyInput(
   { sid, proposal }: SignedProposal<SignProposal>,
-  { key, message, options, parsed, meta }: SigningRequest,
+  { key, message, messageHash, options, parsed, meta }: SigningRequest,
 ): PolicyInput {
   const { keyId, name, suite, policy } = key;
   const what = parsed();
@@ -66,7 +66,7 @@ function policyInput(
     purpose: proposal.purpose,
     requester: proposal.proposer,
     policy,
-    messageHash: toHex(proposal.messageHash),
+    messageHash: toHex(messageHash),
     messageSize: message.length,
     message: isShort ? toHex(message) : null,
     ...optionFields(options),
@@ -98,7 +98,7 @@ export async function runProgram(
   });
 }
 
-const MAX_RUNNING = 4;
+export const MAX_RUNNING = 4;
 const MAX_WAITING = 64;
 const MAX_WAIT_MS = 2_000;
 const BUSY = { ok: false, reason: 'too many requests are queued' } as const;

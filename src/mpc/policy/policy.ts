@@ -14,19 +14,12 @@ import { userIdOf } from '../../formats/files/openpgp-write.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { keyQuotaExceeded } from '../keys/key-admission.ts';
 import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
-import { optionsOf } from '../signing-options.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
 import { validateCa } from './ca-config.ts';
 import { validateRules } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
 import { checkNoRemovedRule } from './removed-rules.ts';
-import {
-  type Content,
-  checkMessageHash,
-  checkProposalMatchesKey,
-  hashRequest,
-  type SigningRequest,
-} from './request.ts';
+import { checkProposalMatchesKey, type SigningRequest } from './request.ts';
 import { checkSuiteOptions } from './suite-limits.ts';
 
 /** A session that is running on this host. */
@@ -172,45 +165,24 @@ export function checkKeygen(
 }
 
 /**
- * The full check of a signing proposal on a host with a share.
- * @param content the message that came with the proposal, and the content whose hash it contains,
- * if any.
- * @returns the hashed request, for all further processing on this host.
+ * The checks of a signing proposal that apply to all its items, on a host with a share.
+ * @param bytes the size of the messages that the session will hold in memory.
  * @throws the errors of {@link checkCommon}; REFUSED_BY_POLICY if the key does not allow the
- * requester, purpose or message; BAD_MESSAGE if the proposal contradicts the key's public data or
- * the message; TOO_LARGE.
+ * requester or purpose; BAD_MESSAGE if the proposal contradicts the key's public data.
  */
 export function checkSigning(
   proposal: SignProposal,
   key: KeyInfo,
-  content: Content,
   context: PolicyContext,
-): SigningRequest {
-  checkCommon(proposal, context, sizeOf(content));
+  bytes: number,
+): void {
+  checkCommon(proposal, context, bytes);
   checkRequester(key, proposal.proposer);
   if (proposal.purpose !== key.purpose) {
     refuse(`the requested purpose does not match the purpose of key ${key.name}`, 'purpose');
   }
   checkProposalMatchesKey(proposal, key);
-  const request = hashRequest(
-    key,
-    { ...content, options: optionsOf(proposal) },
-    context.roster.clusterId,
-  );
-  checkMessage(key, request, context.wallMs, context.roster.clusterName);
-  checkMessageHash(proposal, request);
-  return request;
 }
-
-/** The content of a request. `message` is null if there is none, or if it is not in memory. */
-interface Sized {
-  readonly message: Content['message'] | null;
-  readonly shown?: Uint8Array | undefined;
-}
-
-/** Returns the number of bytes that a signing session holds in memory. */
-export const sizeOf = ({ message, shown }: Sized = { message: null }): number =>
-  (message instanceof Uint8Array ? message.length : 0) + (shown?.length ?? 0);
 
 /**
  * Checks a message against the key's rules and size limit.

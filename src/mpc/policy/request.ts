@@ -13,8 +13,8 @@ import { describeDigest, describeRaw, rawMessage } from '../../formats/raw.ts';
 import { isStandardSuite, type ParsedMessage } from '../../formats/types.ts';
 import type { Message } from '../../threshold/types.ts';
 import { requestIdOf } from '../request-id.ts';
-import { wireOptions } from '../signing-options.ts';
-import type { KeyInfo, Origin, SigningOptions, SignProposal } from '../types.ts';
+import { optionsOf, wireOptions } from '../signing-options.ts';
+import type { KeyInfo, Origin, ProposedItem, SigningOptions, SignProposal } from '../types.ts';
 import type { Clearance } from './authority.ts';
 import { withAccount } from './ecdsa-request.ts';
 import { type PreparedSigning, prepareSigning } from './request-options.ts';
@@ -49,7 +49,7 @@ export interface SigningRequest<Key = KeyInfo> extends Content, PreparedSigning 
   readonly requestId: RequestId;
   /** The requester's note. It is neither signed with the key nor part of the request id. */
   readonly meta?: string | undefined;
-  /** Always set for a user. For other callers, see sessions/origin.ts. */
+  /** Set once the request is in a session, unless the proposal is of version 1. */
   readonly origin?: Origin | undefined;
   /** Set for a managed CA. `key` is then the result of `effectiveKey`. */
   readonly clearance?: Clearance | undefined;
@@ -132,7 +132,7 @@ function checkPreimageSize(message: Message, preimage: Uint8Array | undefined): 
 /**
  * Checks a proposal (the signed request that starts a signing session) against the key's public
  * data.
- * @throws BAD_MESSAGE if the proposal contradicts the key or itself (invariant S2 in
+ * @throws BAD_MESSAGE if the proposal contradicts the key (invariant S2 in
  * src/INVARIANTS.md).
  */
 export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): void {
@@ -142,7 +142,6 @@ export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): v
     ['keyEpoch', proposal.keyEpoch, key.epoch],
     ['suite', proposal.suite, key.suite],
     ['threshold', proposal.threshold, key.threshold],
-    ['requestId', proposal.requestId, requestIdOf(proposal)],
   ];
   for (const [name, proposed, actual] of same) {
     if (proposed !== actual) {
@@ -155,13 +154,24 @@ export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): v
 }
 
 /**
- * @throws BAD_MESSAGE if the proposal does not match the request's message or options
+ * @throws BAD_MESSAGE unless the requests are the proposal's items, and all different
  * (invariant S2).
  */
-export function checkMessageHash(
-  { messageHash, requestId }: SignProposal,
-  request: Pick<SigningRequest, 'messageHash' | 'requestId'>,
+export function checkItems(
+  { items }: SignProposal,
+  requests: readonly Pick<SigningRequest, 'messageHash' | 'options' | 'requestId'>[],
 ): void {
-  if (equalBytes(request.messageHash, messageHash) && request.requestId === requestId) return;
-  throw new BzzzError('BAD_MESSAGE', 'message does not match the hash in the signing request');
+  const matches = (item: ProposedItem, position: number): boolean => {
+    const [request, { hash, path }] = [requests[position], optionsOf(item)];
+    return (
+      request !== undefined &&
+      equalBytes(request.messageHash, item.messageHash) &&
+      request.options.hash === hash &&
+      request.options.path.join() === path.join()
+    );
+  };
+  if (requests.length !== items.length || !items.every(matches))
+    throw new BzzzError('BAD_MESSAGE', 'message does not match the hash in the signing request');
+  if (new Set(requests.map(({ requestId }) => requestId)).size < requests.length)
+    throw new BzzzError('BAD_MESSAGE', 'a signing request is listed more than once');
 }

@@ -23,8 +23,8 @@ export interface ActiveSession {
    * The proposal as it is sent to participants. Undefined if the session was restored from disk.
    */
   readonly body: ProposeBody | undefined;
-  /** The parsed message, if this is a signing session. */
-  readonly what?: ParsedMessage;
+  /** The parsed message, if this is a signing session with one item. */
+  readonly what?: ParsedMessage | undefined;
   /** The hosts whose shares made the signature, once a signing session has completed. */
   readonly signers?: readonly PeerId[] | undefined;
   /** When the machine last emitted an event. */

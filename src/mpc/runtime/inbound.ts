@@ -9,16 +9,13 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError, isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
-import { CA_CONFLICTS } from '../policy/authority.ts';
 import { openProposal } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
-import { openMeta } from '../sessions/meta.ts';
-import { clientClaim, openOrigin } from '../sessions/origin.ts';
-import type { RegisterOptions } from '../sessions/store.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
 import type { ActiveSession } from './active-session.ts';
 import { type EarlyMessage, EarlyMessages } from './early-messages.ts';
 import type { SessionKind } from './kind.ts';
+import { publicRefusal } from './public-refusal.ts';
 import type { SessionReports } from './reports.ts';
 import type { Services } from './services.ts';
 import { type ProposeBody, TOPICS, wire } from './wire.ts';
@@ -194,7 +191,8 @@ export class Inbound {
   async #join(from: PeerId, body: ProposeBody, first: Uint8Array | null): Promise<void> {
     const signed = openProposal(body.proposal, this.#context.clusterId);
     if (first !== null && !this.#isKnown(signed.sid)) {
-      if (await this.#registry.kindOf(signed.proposal).acceptResult?.(signed, body, first)) return;
+      if (await this.#registry.kindOf(signed.proposal).acceptResult?.(from, signed, body, first))
+        return;
     }
     const { sid } = signed;
     // Buffer the message, so that the session gets it as soon as its machine starts.
@@ -248,13 +246,7 @@ export class Inbound {
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (from === signed.proposal.proposer || followsFromProposal(error)) {
-        const meta = openMeta(body.meta, signed, this.#context.deps.log);
-        const origin = openOrigin(body.origin, signed, this.#context.deps.log);
-        const claim = clientClaim(body.client, from, signed, origin);
-        await this.#recordRefusal(signed, error, {
-          meta,
-          client: claim && { ...claim, operationId: body.operationId },
-        });
+        await this.#recordRefusal(from, signed, body, error);
       } else if (isBadMessage(error)) {
         throw new ForgedProposal(error.code, error.message, { cause: error });
       }
@@ -287,18 +279,19 @@ export class Inbound {
 
   /** Records a refusal, so that operators can see it in the list of sessions. */
   async #recordRefusal(
+    from: PeerId,
     signed: SignedProposal,
+    body: ProposeBody,
     error: BzzzError,
-    about: Pick<RegisterOptions, 'meta' | 'client'>,
   ): Promise<void> {
     const { sessions } = this.#context.deps;
     if (sessions.get(signed.sid)?.participating === true) return;
-    const parties =
-      this.#registry.kindOf(signed.proposal).participants(signed.proposal)?.parties ?? [];
+    const kind = this.#registry.kindOf(signed.proposal);
+    const parties = kind.participants(signed.proposal)?.parties ?? [];
     await sessions.register(signed, parties, parties.length, {
       participating: false,
       sync: false,
-      ...about,
+      ...kind.onRefused?.(from, signed, body, error),
     });
     if (parties.includes(this.#context.self)) {
       // A later copy of the proposal is refused as a replay, which is not the reason.
@@ -308,19 +301,3 @@ export class Inbound {
     this.#registry.observe(signed);
   }
 }
-
-/**
- * The part of a refusal that may be gossiped to all members. Signing rules restrict what a key
- * may sign, and their refusals quote the message. Only the requester and the key's holders may see
- * that text.
- */
-const publicRefusal = ({ code, message, details }: BzzzError) => ({
-  code,
-  message: PUBLIC_REASONS.get(details.rule) ?? message,
-});
-
-const PUBLIC_REASONS = new Map<unknown, string>([
-  ['form', 'the signing rules of the key do not allow this message'],
-  ['user-rule', 'the signing rules of the user do not allow this message'],
-  ...CA_CONFLICTS,
-]);

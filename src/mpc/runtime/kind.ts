@@ -14,6 +14,7 @@ import type { SessionResponse } from '../api/responses.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { EventData } from '../sessions/events.ts';
 import type { SessionView } from '../sessions/fold.ts';
+import type { RegisterOptions } from '../sessions/store.ts';
 import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';
 import type { ProposeBody } from './wire.ts';
 
@@ -38,6 +39,7 @@ export interface SessionDescription
     | 'path'
     | 'requestId'
     | 'askId'
+    | 'items'
     | 'refusals'
     | 'requestedBy'
     | 'deadline'
@@ -75,6 +77,13 @@ export interface SessionKind<P extends Proposal = Proposal> {
 
   /** Whether this host may join a session again after a restart. @default false */
   readonly rejoinsAfterRestart?: boolean;
+  /** Called when this host refuses a proposal. Returns what to add to the session's record. */
+  onRefused?(
+    from: PeerId,
+    signed: SignedProposal<P>,
+    body: ProposeBody,
+    error: BzzzError,
+  ): Pick<RegisterOptions, 'meta' | 'notes' | 'client'>;
   /** Called when a refused proposal is sent again. May throw a more useful error than CONFLICT. */
   explainRefusal?(proposal: P): void;
   /**
@@ -82,6 +91,7 @@ export interface SessionKind<P extends Proposal = Proposal> {
    * @returns true if the message was the session's result, in which case no session is opened.
    */
   acceptResult?(
+    from: PeerId,
     signed: SignedProposal<P>,
     body: ProposeBody,
     message: Uint8Array,

@@ -10,6 +10,7 @@ import type { StatementVerifier } from '../../access/verifier.ts';
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, Gossip, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { PeerSpeed } from '../../base/slow-peers.ts';
+import type { TagSupport } from '../../base/tags.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { Suites } from '../../threshold/types.ts';
 import type { RoundTrip } from '../distance.ts';
@@ -115,6 +116,7 @@ export interface PartyDeps {
   readonly log: Logger;
   readonly pool: PartyPool;
   readonly reach: ReachPort;
+  readonly tags: Pick<TagSupport, 'supports'>;
   /** Without it, this host has no users and refuses all requests for guarded keys. */
   readonly access?: {
     readonly lists: Pick<

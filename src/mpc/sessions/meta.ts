@@ -1,7 +1,7 @@
 /**
  * Signs and verifies the `meta` of a signing session, which is the requester's free-text note.
  *
- * The note is sent next to the proposal, in an envelope of its own. The proposer signs it together
+ * With a proposal of version 1, the note is sent next to it, in an envelope of its own. The proposer signs it together
  * with the session id, so a host that relays the proposal can drop the note, but cannot alter or
  * forge it. Key generation proposals carry `meta` as an ordinary field.
  * @module

@@ -1,10 +1,9 @@
 /**
  * Signs and verifies the *origin* of a session: who made the request, and how long the client
- * waits. A request can span many sessions, so its deadline is not that of a session. The origin is
- * sent if the caller is a user, or if the key is a managed CA.
+ * waits. A request can span many sessions, so its deadline is not that of a session.
  *
- * Proposals with unknown fields are rejected, so the origin travels next to the proposal,
- * like the note in meta.ts. A host that relays the proposal can drop the origin, but cannot alter it.
+ * A proposal of version 1 has an origin only if the caller is a user, or if the key is a managed CA. It
+ * travels next to the proposal, like the note in meta.ts. A host that relays the proposal can drop the origin, but cannot alter it.
  * A user's proposal therefore has a flag, which makes it invalid without the origin.
  * @module
  */
@@ -46,8 +45,15 @@ export interface ClientClaim extends Partial<Attribution> {
   readonly operationId?: string | undefined;
 }
 
+/** Describes a caller whom the proposer has named under its signature. */
+export const claimOf = (by: string, operationId?: string): ClientClaim => ({
+  claimedClient: by,
+  ...reportedUser(by),
+  operationId,
+});
+
 /**
- * Reads the caller that every signing proposal names for the audit log.
+ * Reads the caller that a signing proposal of version 1 names for the audit log.
  * @param client is used if there is no origin. It is unsigned, which saves a signature and a
  * verification, so only the connection to `from` authenticates it. It cannot name a user.
  * @returns undefined if the caller is missing or malformed.
@@ -58,7 +64,7 @@ export function clientClaim(
   { proposal }: SignedProposal,
   origin?: Origin,
 ): ClientClaim | undefined {
-  if (origin !== undefined) return { claimedClient: origin.by, ...reportedUser(origin.by) };
+  if (origin !== undefined) return claimOf(origin.by);
   const { data: claimedClient } = callerSchema.safeParse(client);
   if (claimedClient === undefined || reportedUser(claimedClient)) return undefined;
   return from === proposal.proposer ? { claimedClient } : { claimedClient, relayedBy: from };

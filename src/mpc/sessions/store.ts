@@ -54,6 +54,8 @@ const recordSchema = z.strictObject({
   evidence: z.boolean(),
   /** The requester's note on a signing session. */
   meta: metaSchema.exactOptional(),
+  /** The note on each item, if there are several items and one has a note. */
+  notes: z.array(metaSchema.nullable()).readonly().exactOptional(),
 });
 type SessionRecord = Readonly<z.infer<typeof recordSchema>>;
 
@@ -65,6 +67,7 @@ export interface KnownSession {
   readonly view: SessionView;
   /** The requester's free-text note. */
   readonly meta?: string | undefined;
+  readonly notes?: SessionRecord['notes'] | undefined;
   readonly client?: ClientClaim | undefined;
 }
 
@@ -97,14 +100,16 @@ const NOTES_PER_AUTHOR = LIMITS.sessionEventsPerAuthor - 8;
  * @property sync sync the record to disk, so that this node cannot join again after a crash.
  * @property evidence this node has already verified the session's result; see {@link
  * SessionStore.markCompleted}.
- * @property meta the requester's note on a signing session.
- * @property client who asked for the signature.
+ * @property meta the requester's note on a signing session with one item.
+ * @property notes the notes on a signing session with several items.
+ * @property client who asked for the signature, if there is one item.
  */
 export interface RegisterOptions {
   readonly participating: boolean;
   readonly sync: boolean;
   readonly evidence?: boolean;
   readonly meta?: string | undefined;
+  readonly notes?: SessionRecord['notes'] | undefined;
   readonly client?: ClientClaim | undefined;
 }
 
@@ -211,7 +216,8 @@ export class SessionStore {
     const before = this.#entries.get(sid);
     const client = before?.client ?? options.client;
     const meta = before?.record.meta ?? options.meta;
-    const note = meta === undefined ? {} : { meta };
+    const { notes } = options;
+    const note = { ...(meta !== undefined && { meta }), ...(notes && { notes }) };
     if (before !== undefined && (before.record.taking || !options.participating)) {
       const evidence = before.record.evidence || options.evidence === true;
       const isChanged = meta !== before.record.meta || evidence !== before.record.evidence;
@@ -511,5 +517,6 @@ const toKnownSession = ({ signed, record, view, client }: Entry): KnownSession =
   participating: record.taking,
   view,
   meta: isKeygen(signed) ? signed.proposal.meta : record.meta,
+  notes: record.notes,
   client,
 });

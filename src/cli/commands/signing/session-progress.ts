@@ -168,7 +168,8 @@ export function whileApproving<T extends Pick<SignResponse, 'decisions'>>(
       .createHash('sha256')
       .update(message)
       .digest('hex'));
-  const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash();
+  const isOwn = (session: SessionResponse): boolean =>
+    (session.items ?? [session]).some((item) => item.messageHash === messageHash());
   const running = whileRunning(context, client, 'the signature', request, isOwn);
   const isOwnSubject = (subject: Subject, keyName: string): boolean =>
     isSigning(key, messageHash())(subject, keyName);

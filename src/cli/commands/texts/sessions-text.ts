@@ -162,6 +162,7 @@ export const sessionText = (
     ...row('purpose', s.purpose === '' ? undefined : s.purpose),
     ...row('content', s.approval && visible(s.approval.what.text)),
     ...row('message', messageText(s)),
+    ...(s.items ?? []).map((item, i) => [i === 0 ? 'messages' : '', itemText(item)] as const),
     ['requester', `${nameOf(s.initiator)} ${s.initiator}`],
     ...row('requested by', s.requestedBy && visible(callerText(s.requestedBy, 'reported'))),
     ...row('meta', s.meta && `requester's note, unverified: ${metaText(s.meta)}`),
@@ -228,6 +229,17 @@ const row = (name: string, text: string | undefined): readonly Row[] =>
 
 const sizeText = ({ approval }: ShownSession): string =>
   approval?.messageSize ? `, ${counted(approval.messageSize, 'byte')}` : '';
+
+const itemText = ({
+  messageHash,
+  path,
+  meta,
+}: NonNullable<ShownSession['items']>[number]): string =>
+  [
+    `SHA-256 ${messageHash}`,
+    ...(path === undefined ? [] : [`path ${path}`]),
+    ...(meta === undefined ? [] : [`requester's note, unverified: ${metaText(meta)}`]),
+  ].join(', ');
 
 const messageText = (session: ShownSession): string | undefined =>
   session.messageHash && `SHA-256 ${session.messageHash}${sizeText(session)}`;

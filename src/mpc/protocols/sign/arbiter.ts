@@ -10,18 +10,21 @@ import type { SignedProposal, SignProposal } from '../../types.ts';
 import {
   type ArbiterDecision,
   type ArbiterEvent,
+  type ArbiterState,
   NO_SESSIONS,
   stepArbiter,
 } from './machine/arbiter.ts';
 
+type Rule = (requestId: RequestId, ruling: ArbiterDecision) => void;
+
 export class Arbitration {
   readonly #clock: Clock;
-  readonly #rule: (ruling: ArbiterDecision) => void;
+  readonly #rule: Rule;
   readonly #rechecks = new Map<RequestId, Cancel>();
-  #state = NO_SESSIONS;
+  readonly #states = new Map<RequestId, ArbiterState>();
 
-  /** @param rule applies a decision: it makes a session yield or resume. */
-  constructor(clock: Clock, rule: (ruling: ArbiterDecision) => void) {
+  /** @param rule applies a decision: it makes a session yield or resume the request. */
+  constructor(clock: Clock, rule: Rule) {
     this.#clock = clock;
     this.#rule = rule;
   }
@@ -31,12 +34,15 @@ export class Arbitration {
   }
 
   /**
-   * Reports an event of a session. A session with `fresh` set must produce a new signature of its
-   * own, so it never competes and is ignored.
+   * Reports an event of one request in a session. A session with `fresh` set must produce new
+   * signatures of its own, so it never competes and is ignored.
    */
-  step(event: ArbiterEvent, { sid, proposal }: SignedProposal<SignProposal>): void {
-    const { fresh, requestId, keyEpoch } = proposal;
-    if (!fresh) this.#step(event, requestId, sid, keyEpoch);
+  step(
+    event: ArbiterEvent,
+    requestId: RequestId,
+    { sid, proposal }: SignedProposal<SignProposal>,
+  ): void {
+    if (!proposal.fresh) this.#step(event, requestId, sid, proposal.keyEpoch);
   }
 
   /**
@@ -44,7 +50,7 @@ export class Arbitration {
    * its session priority for a short time, when this host sends it a signature share.
    */
   onDisconnected(coordinator: PeerId): void {
-    for (const [requestId, [first]] of this.#state) {
+    for (const [requestId, [first]] of [...this.#states]) {
       if (first !== undefined) this.#step({ type: 'gone', coordinator }, requestId, first.sid);
     }
   }
@@ -55,25 +61,17 @@ export class Arbitration {
   }
 
   #step(event: ArbiterEvent, requestId: RequestId, sid: SessionId, epoch = 0): void {
-    const now = this.#clock.now();
-    const {
-      state,
-      recheckMs,
-      decisions: rulings,
-    } = stepArbiter(this.#state, {
-      ...event,
-      requestId,
-      sid,
-      epoch,
-      now,
-    });
-    this.#state = state;
+    const input = { ...event, sid, epoch, now: this.#clock.now() };
+    const before = this.#states.get(requestId) ?? NO_SESSIONS;
+    const { state, recheckMs, decisions } = stepArbiter(before, input);
+    if (state.length > 0) this.#states.set(requestId, state);
+    else this.#states.delete(requestId);
     this.#rechecks.get(requestId)?.();
     this.#rechecks.delete(requestId);
     if (recheckMs !== undefined) {
       const tick = (): void => this.#step({ type: 'tick' }, requestId, sid);
       this.#rechecks.set(requestId, this.#clock.after(recheckMs, tick));
     }
-    for (const ruling of rulings) this.#rule(ruling);
+    for (const ruling of decisions) this.#rule(requestId, ruling);
   }
 }

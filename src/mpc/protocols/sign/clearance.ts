@@ -1,9 +1,8 @@
 /**
  * Obtains a managed CA's clearance for a signing request (policy/authority.ts). Such a request is
- * always `fresh`, so it never shares a session or a result with a request that has another claim.
+ * always `fresh` and alone in its session, so it never shares a session or a result with a request that has another claim.
  * @module
  */
-import { equalBytes, sha256 } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { listOrCount } from '../../../formats/display-text.ts';
 import type { ParsedMessage } from '../../../formats/types.ts';
@@ -13,10 +12,10 @@ import { caUrlOf } from '../../policy/ca-config.ts';
 import { checkCommon, checkRequester } from '../../policy/policy.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import { refusalHint } from '../../request-errors.ts';
-import type { ProposeBody } from '../../runtime/wire.ts';
-import { optionsOf } from '../../signing-options.ts';
-import type { KeyInfo, Origin, SigningOptions, SignProposal } from '../../types.ts';
+import type { KeyInfo, SigningOptions, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
+import { isHashOf } from './details.ts';
+import type { ReceivedItem } from './item-types.ts';
 
 const refusal = ({ name }: KeyInfo, problem: string): BzzzError =>
   new BzzzError('REFUSED_BY_POLICY', `key ${name} is a managed CA, and ${problem}`, {
@@ -54,21 +53,19 @@ export async function clearRequest(
  */
 export function clearProposal(
   proposal: SignProposal,
-  { message, claim }: ProposeBody,
-  { key, origin }: Pick<SigningRequest, 'key' | 'origin'>,
+  { message, claim, origin, options }: ReceivedItem,
+  key: KeyInfo,
   context: SignContext,
 ): Promise<Clearance> {
   checkCommon(proposal, context.registry.policy);
-  if (message !== null && !equalBytes(sha256(message), proposal.messageHash))
+  if (message !== null && !isHashOf(message, proposal.items[0]?.messageHash))
     throw new BzzzError('BAD_MESSAGE', 'message does not match the hash in the signing request');
-  if (!proposal.fresh || origin === undefined || !coversClaim(origin, claim))
+  const isAlone = proposal.fresh && proposal.items.length === 1;
+  if (!isAlone || origin === undefined || !isHashOf(claim, origin.claimHash))
     throw refusal(key, 'the request was altered, or was made for an ordinary key');
   const request = { key, message, via: proposal.proposer, by: origin.by, claim };
-  return clearRequest(request, optionsOf(proposal), context);
+  return clearRequest(request, options, context);
 }
-
-const coversClaim = ({ claimHash }: Origin, claim: Uint8Array | undefined): boolean =>
-  claim && claimHash ? equalBytes(sha256(claim), claimHash) : claim === claimHash;
 
 /** @throws REFUSED_BY_POLICY if the key became managed, or got another URL, during the request. */
 export function checkCleared(current: KeyInfo, { key, clearance }: SigningRequest): void {

@@ -1,12 +1,13 @@
 /**
- * Describes a signing session for the API: its request, signers and refusals.
+ * Describes a signing session for the API: its requests, signers and refusals.
  * @module
  */
 
 import type { PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import type { SessionResponse } from '../../api/responses.ts';
-import { requestTagOf } from '../../proposal.ts';
+import { reportedUser } from '../../policy/guard.ts';
+import { requestIdsOf, requestTagOf } from '../../proposal.ts';
 import type { SessionDescription } from '../../runtime/kind.ts';
 import { describeKeySession } from '../../runtime/kind.ts';
 import type { PartyState, SessionView } from '../../sessions/fold.ts';
@@ -27,22 +28,38 @@ export function describeSigning(
   const { sid, proposal } = signed;
   const { deps, results } = context;
   const key = deps.keyring.byId(proposal.keyId)?.key;
-  const refusals = session?.refusals ?? new Map<PeerId, Refusal>();
-  const origin = session?.content.origin;
+  const requestIds = requestIdsOf(proposal);
+  const notes = deps.sessions.get(sid)?.notes;
+  const items = proposal.items.map((item, i) => ({
+    messageHash: toHex(item.messageHash),
+    ...optionFields(optionsOf(item)),
+    requestId: requestIds[i] ?? '',
+    ...(notes?.[i] && { meta: notes[i] }),
+  }));
+  const signers = requestIds.map((id) => results.signersOf(sid, id)).find(Boolean);
   return {
     ...describeKeySession(proposal.keyId, key),
     purpose: proposal.purpose,
     requester: proposal.proposer,
-    messageHash: toHex(proposal.messageHash),
-    ...optionFields(optionsOf(proposal)),
-    requestId: proposal.requestId,
-    askId: requestTagOf(proposal),
-    ...refusalsOf(refusals),
-    ...(origin && { requestedBy: origin.by, deadline: session?.deadline }),
+    ...(items.length > 1
+      ? { items }
+      : { ...items[0], askId: requestTagOf(proposal), ...callerOf(session) }),
+    ...refusalsOf(new Map(session?.items.flatMap((item) => [...session.refusalsOf(item)]))),
     // If a session ends quickly, only its proposer sends events. The result still names all
     // signers, and so does the proposer's event.
-    completedBy: results.signersOf(sid) ?? reportedSigners(signed, view, context),
+    completedBy:
+      (view.state === 'completed' ? signers : undefined) ?? reportedSigners(signed, view, context),
   };
+}
+
+/** Names the caller of a session's only item, if it is a user or the key is a managed CA. */
+function callerOf(
+  session: SigningSession | undefined,
+): Pick<SessionResponse, 'requestedBy' | 'deadline'> {
+  const [item] = session?.items ?? [];
+  const by = item?.content.origin?.by;
+  if (!session || !item || !by || !(reportedUser(by) || session.key.ca)) return {};
+  return { requestedBy: by, deadline: session.deadlineOf(item) };
 }
 
 /**

@@ -72,7 +72,7 @@ const FIRST_PENALTY_MS = 60_000;
 const MAX_PENALTY_MS = 3_600_000;
 /** The delay is reset after this long without a revocation. */
 const PENALTY_RESET_MS = 86_400_000;
-/** The limit on running attempts of one coordinator, over all sessions. */
+/** The limit on running attempts of one coordinator, over all sessions. Each item counts. */
 export const ATTEMPTS_PER_COORDINATOR = 8;
 /** How long a signer of a failed attempt is ranked last. */
 const SLOW_MS = 5_000;
@@ -223,11 +223,11 @@ export class OtSetups {
         for (const peer of holders) this.ensure(peer);
         return holders.filter(hasSetup);
       },
-      borrow: (coordinator, peers) => {
+      borrow: (coordinator, peers, items) => {
         if (isStale() || !peers.every(hasSetup)) return undefined;
         if (isDelegate(key, self))
           for (const peer of peers) this.#stateOf(peer).delegated.add(key.keyId);
-        return this.#lend(coordinator, peers);
+        return this.#lend(coordinator, peers, items);
       },
       ranked: () =>
         this.#rank(holders, key.threshold).toSorted((a, b) => lateness(a) - lateness(b)),
@@ -453,17 +453,17 @@ export class OtSetups {
     return hasRoom;
   }
 
-  #lend(coordinator: PeerId, peers: readonly PeerId[]): SetupLoan | undefined {
+  #lend(coordinator: PeerId, peers: readonly PeerId[], items: number): SetupLoan | undefined {
     const setups = new Map<PeerId, OtSetup>();
     for (const peer of peers) {
       const setup = this.#peers.get(peer)?.current;
       if (setup !== undefined) setups.set(peer, setup);
     }
     if (setups.size < peers.length || !this.#hasRoomFor(coordinator)) return undefined;
-    count(this.#attempts, coordinator, 1);
+    count(this.#attempts, coordinator, items);
     for (const [peer, setup] of setups) count(this.#stateOf(peer).lent, setup, 1);
     const release = (): void => {
-      count(this.#attempts, coordinator, -1);
+      count(this.#attempts, coordinator, -items);
       for (const [peer, setup] of setups) {
         const state = this.#stateOf(peer);
         count(state.lent, setup, -1);

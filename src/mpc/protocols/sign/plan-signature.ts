@@ -29,12 +29,13 @@ import {
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { approvalTimeoutMs } from '../../runtime/users.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
-import { signMeta } from '../../sessions/meta.ts';
-import { signOrigin } from '../../sessions/origin.ts';
 import { optionFields, wireOptions } from '../../signing-options.ts';
 import type { KeyInfo, Origin, SignProposal } from '../../types.ts';
 import { withClearance } from './clearance.ts';
 import type { SignContext } from './context.ts';
+import { writeItems } from './details.ts';
+import type { SentItem } from './item-types.ts';
+import { planSingleItem } from './legacy.ts';
 import type { PayloadDistribution } from './payload-distribution.ts';
 
 /** A client's request that has been hashed and checked against the key's rules. */
@@ -53,8 +54,8 @@ export interface CheckedRequest
 }
 
 /**
- * Identifies one client request across its sessions. The `nonce` fields of all its proposals start
- * with these random bytes, which are set when the first proposal is built.
+ * Identifies one client request across its sessions. The `nonce` of each proposal that has it as the
+ * only item starts with these random bytes, which are set when its first proposal is built.
  */
 export interface RequestTag {
   bytes: Uint8Array | undefined;
@@ -140,50 +141,89 @@ export function sessionMs(remainingMs: number, longestMs: number = LIMITS.sessio
   return Math.max(1, Math.floor(remainingMs / Math.max(1, sessions)));
 }
 
-/** Builds the proposal for the next session of a request. */
+/** A request that waits for its next session. */
+export interface TaggedRequest {
+  readonly request: CheckedRequest;
+  readonly tag: RequestTag;
+}
+
+/** Requests that share a session. They have the same key, shares and `fresh`. */
+export type Group = readonly [TaggedRequest, ...TaggedRequest[]];
+
+/** Whether every holder that can take part now reads proposals with a list of items. */
+export function takesLists({ parties }: KeyInfo, { tags, direct }: PartyDeps): boolean {
+  const lacking = parties.filter(({ peerId }) => !tags.supports(peerId, 'groups/1'));
+  return lacking.every(({ peerId }) => !direct.connected().includes(peerId));
+}
+
+/**
+ * Builds the proposal for the next session of some requests.
+ * @returns also the origin of each item.
+ */
 export function planSignature(
-  request: CheckedRequest,
-  tag: RequestTag,
+  group: Group,
   options: PartyOptions,
   deps: PartyDeps,
-): Plan<SignProposal> & { readonly origin?: Origin | undefined } {
-  const { key, message, shown, meta, distribution, messageHash, requestId, fresh, until } = request;
-  const ttlMs = sessionMs(until - deps.clock.now(), options.longestSigningMs);
-  const head = proposalHeader(ttlMs, options, deps);
+): Plan<SignProposal> & { readonly origins: readonly Origin[] } {
+  const [{ request: first, tag }] = group;
+  const { key, distribution, fresh } = first;
+  const requests = group.map(({ request }) => request);
+  const now = deps.clock.now();
+  const until = Math.max(...requests.map((request) => request.until));
+  const head = proposalHeader(sessionMs(until - now, options.longestSigningMs), options, deps);
+  for (const other of group) other.tag.bytes ??= deps.random.bytes(REQUEST_TAG_BYTES);
   const nonce = new Uint8Array(head.nonce);
-  tag.bytes ??= nonce.slice(0, REQUEST_TAG_BYTES);
-  nonce.set(tag.bytes);
-  const proposal: SignProposal = {
+  if (group.length === 1) nonce.set(tag.bytes ?? []);
+  const plain: SignProposal = {
     ...head,
+    v: 2,
     nonce,
     ...keyFields(key),
     kind: 'sign',
     threshold: key.threshold,
     purpose: key.purpose,
-    messageHash,
-    ...wireOptions(request.options),
-    requestId,
+    items: requests.map(({ messageHash, options }) => ({ messageHash, ...wireOptions(options) })),
     fresh,
   };
-  const inMemory = message instanceof Uint8Array ? message : null;
-  const isUser = reportedUser(request.requestedBy) !== undefined;
-  const flagged = isUser ? withFlag(proposal, 'user') : proposal;
-  const { signed, body } = signPlan(flagged, key.parties, inMemory, deps);
-  const remainingMs = Math.max(0, Math.floor(until - deps.clock.now()));
-  const { claim } = request;
-  const origin =
-    isUser || key.ca
-      ? { by: request.requestedBy, remainingMs, ...(claim && { claimHash: sha256(claim) }) }
-      : undefined;
-  const extras = {
-    client: request.requestedBy,
-    ...(request.operationId && { operationId: request.operationId }),
-    ...(shown && { shown }),
-    ...(claim && { claim }),
-    ...(request.evidence && { evidence: request.evidence.encoded }),
-    ...(distribution && { pieces: distribution.pieces }),
-    ...(meta === undefined ? {} : { meta: signMeta(meta, signed, deps.signer) }),
-    ...(origin && { origin: signOrigin(origin, signed, deps.signer) }),
+  const hasUser = requests.some(({ requestedBy }) => reportedUser(requestedBy));
+  const proposal = hasUser ? withFlag(plain, 'user') : plain;
+  const items = requests.map((request) => sentItemOf(request, now));
+  const { signed, body } =
+    group.length === 1 && !takesLists(key, deps)
+      ? planSingleItem(proposal, sentItemOf(first, now), key, deps)
+      : planItems(proposal, items, key, deps);
+  const complete = { ...body, ...(distribution && { pieces: distribution.pieces }) };
+  return {
+    ...withLink({ signed, body: complete }, key),
+    origins: items.map(({ origin }) => origin),
   };
-  return { ...withLink({ signed, body: { ...body, ...extras } }, key), origin };
+}
+
+function planItems(
+  proposal: SignProposal,
+  items: readonly SentItem[],
+  { parties }: KeyInfo,
+  deps: PartyDeps,
+): Plan<SignProposal> {
+  const fields = writeItems(items);
+  const { signed, body } = signPlan(
+    { ...proposal, detailsHash: sha256(fields.details) },
+    parties,
+    deps,
+  );
+  return { signed, body: { ...body, ...fields } };
+}
+
+function sentItemOf(request: CheckedRequest, now: Millis): SentItem {
+  const { message, shown, meta, operationId, claim, requestedBy: by, until } = request;
+  const remainingMs = Math.max(0, Math.floor(until - now));
+  return {
+    message: message instanceof Uint8Array ? message : null,
+    shown,
+    origin: { by, remainingMs, ...(claim && { claimHash: sha256(claim) }) },
+    meta,
+    operationId,
+    evidence: request.evidence?.encoded,
+    claim,
+  };
 }

@@ -1,7 +1,7 @@
 /**
  * Serves the signing requests of this host's clients. A request gets an existing signature if there
  * is one. Otherwise it shares a session that is already running for an equal request, or else
- * starts a new session. A `fresh` request always gets a new session. Failed sessions are retried
+ * waits in its key's queue for a new session. A `fresh` request always does the latter. Failed sessions are retried
  * until the client's deadline. A key's holders are the hosts that have its shares.
  * @module
  */
@@ -9,12 +9,8 @@
 import { loginNameOf } from '../../../access/types.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
-import type { KeyShare } from '../../../threshold/types.ts';
 import { sameHolders } from '../../key-config.ts';
 import { isHolder } from '../../keys/key-entry.ts';
-import { readReturnedShare } from '../../keys/returned-share.ts';
-import { checkCommon, sizeOf } from '../../policy/policy.ts';
-import { checkProgram } from '../../policy/policy-program.ts';
 import { RateQueue } from '../../policy/rate-queue.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import { membership } from '../../runtime/plan.ts';
@@ -26,28 +22,14 @@ import { checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult, type VerifiedResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
-import {
-  type CheckedRequest,
-  keyRequestOf,
-  planSignature,
-  type RequestTag,
-} from './plan-signature.ts';
-import { RequestQueue } from './request-queue.ts';
+import { type CheckedRequest, keyRequestOf, type RequestTag } from './plan-signature.ts';
+import { groupingOf, searchLater } from './propose.ts';
+import { DEADLINE_MARGIN_MS, RequestQueue } from './request-queue.ts';
 import { nextStep, noSignature, retryDelayMs, withRetryTime } from './retry.ts';
-import type { SigningSession } from './session.ts';
-import type { SigningSessions } from './sessions.ts';
-
-/**
- * If a session takes longer than this and is slow for its key, the DHT is searched for an existing
- * result.
- */
-const SEARCH_DELAY_MS = 300;
+import type { RunningItem, SigningSessions } from './sessions.ts';
 
 /** How long a request that already has a result waits for the DHT. It covers a slow round trip. */
 const COMPARE_MS = 1_000;
-
-/** If the session expires within this margin after the client's deadline, wait for its outcome. */
-const DEADLINE_MARGIN_MS = 1_000;
 
 /** The longest wait for the outbox, if another host has the signature too. */
 const OUTBOX_WAIT_MS = 1_000;
@@ -61,7 +43,7 @@ export interface SignResult {
 }
 
 interface Running {
-  readonly session: Promise<SigningSession>;
+  readonly item: Promise<RunningItem>;
   clients: number;
 }
 
@@ -70,7 +52,7 @@ interface SharedRequest extends RequestTag {
   clients: number;
 }
 
-/** Equal for requests that may share a session. Holders check and audit one user per session. */
+/** Equal for requests that may share an item. Holders check and audit one user per item. */
 const sharingId = ({ requestId, requestedBy }: CheckedRequest): string =>
   `${requestId} ${loginNameOf(requestedBy) ?? ''}`;
 
@@ -79,18 +61,14 @@ export class SignRequests {
   readonly #sessions: SigningSessions;
   readonly #running = new Map<string, Running>();
   readonly #requested = new Map<string, SharedRequest>();
-  readonly #queue = new RequestQueue();
+  readonly queue: RequestQueue<RunningItem>;
   readonly #rates: RateQueue;
 
   constructor(context: SignContext, sessions: SigningSessions) {
     this.#context = context;
     this.#sessions = sessions;
+    this.queue = new RequestQueue(groupingOf(context, sessions));
     this.#rates = new RateQueue(context.self, context.deps.clock);
-  }
-
-  /** The queue's counters, for metrics. */
-  get queue(): Pick<RequestQueue, 'waiting' | 'dropped'> {
-    return this.#queue;
   }
 
   /**
@@ -135,8 +113,8 @@ export class SignRequests {
     signal: AbortSignal,
   ): Promise<SignResult> {
     if (request.fresh) {
-      const session = await this.#open(request, tag, signal);
-      return this.#outcome(session, request, signal, () => this.#cancel(session));
+      const running = await this.#open(request, tag, signal);
+      return this.#outcome(running, request, signal, () => abandon(running));
     }
     const known = await this.#known(request);
     if (known !== undefined) return known;
@@ -155,10 +133,10 @@ export class SignRequests {
     signal: AbortSignal,
   ): Promise<SignResult> {
     running.clients++;
-    const session = await running.session;
-    return this.#outcome(session, request, signal, () => {
+    const item = await running.item;
+    return this.#outcome(item, request, signal, () => {
       running.clients--;
-      if (running.clients === 0) this.#cancel(session);
+      if (running.clients === 0) abandon(item);
     });
   }
 
@@ -212,14 +190,12 @@ export class SignRequests {
   ): Promise<SignResult | undefined> {
     const { requestId } = request;
     const { self } = this.#context;
-    for (const session of this.#sessions.running()) {
-      if (session.ended) continue;
-      if (loginNameOf(request.requestedBy) || loginNameOf(session.content.origin?.by)) continue;
-      const { proposal } = session.signed;
-      if (proposal.requestId !== requestId || proposal.fresh || proposal.proposer === self)
-        continue;
-      this.#searchLater(session, request);
-      const outcome = await this.#endOf(session, request, signal, () => {});
+    for (const running of this.#sessions.itemsOf(requestId)) {
+      const { session, item } = running;
+      if (item.ended || item.via === self) continue;
+      if (loginNameOf(request.requestedBy) || loginNameOf(item.content.origin?.by)) continue;
+      item.onEnd(searchLater(session, [item], this.#context));
+      const outcome = await this.#endOf(running, request, signal, () => {});
       if (outcome.state === 'completed') {
         await this.#persisted(outcome.result);
         return { result: outcome.result, attempts: outcome.attempts, cached: false };
@@ -229,12 +205,13 @@ export class SignRequests {
   }
 
   /**
-   * Waits for the session's outcome or for the client's deadline, whichever comes first.
-   * @param onLeave is called if the client stops waiting before the session ends.
+   * Waits for the item's outcome or for the client's deadline, whichever comes first. If the session
+   * expires shortly after that deadline, it waits for the outcome.
+   * @param onLeave is called if the client stops waiting before the item ends.
    * @throws SESSION_EXPIRED, INTERRUPTED.
    */
   #endOf(
-    session: SigningSession,
+    { session, item }: RunningItem,
     request: CheckedRequest,
     signal: AbortSignal,
     onLeave: () => void,
@@ -242,14 +219,14 @@ export class SignRequests {
     const { clock } = this.#context.deps;
     const remainingMs = Math.max(0, request.until - clock.now());
     if (session.signed.proposal.ttlMs <= remainingMs + DEADLINE_MARGIN_MS)
-      return waitForEnd(session, signal, onLeave);
+      return waitForEnd(item, signal, onLeave);
     const over = new AbortController();
     const stop = clock.after(remainingMs, () => over.abort());
     const either = AbortSignal.any([signal, over.signal]);
-    return waitForEnd(session, either, onLeave)
+    return waitForEnd(item, either, onLeave)
       .catch((thrown: unknown) => {
         if (signal.aborted) throw thrown;
-        throw noSignature(session, request, session.silent, this.#context);
+        throw noSignature(session, request, session.silentFor(item), this.#context);
       })
       .finally(stop);
   }
@@ -258,102 +235,28 @@ export class SignRequests {
     const id = sharingId(request);
     const known = this.#running.get(id);
     if (known !== undefined) return known;
-    const running: Running = { session: this.#open(request, tag, signal), clients: 0 };
+    const running: Running = { item: this.#open(request, tag, signal), clients: 0 };
     this.#running.set(id, running);
     const onLeave = (): void => {
       if (this.#running.get(id) === running) this.#running.delete(id);
     };
-    running.session.then((session) => {
-      session.onEnd(onLeave);
-      this.#searchLater(session, request);
-    }, onLeave);
+    running.item.then(({ item }) => item.onEnd(onLeave), onLeave);
     return running;
   }
 
-  /** Waits in the key's queue and opens a session. */
-  async #open(
-    request: CheckedRequest,
-    tag: RequestTag,
-    signal: AbortSignal,
-  ): Promise<SigningSession> {
-    const { key } = request;
-    const leave = await this.#queue.enter(key.keyId, signal);
-    try {
-      const session = await this.#begin(request, tag, signal, leave);
-      session.onEnd(leave);
-      return session;
-    } catch (error) {
-      leave();
-      throw error;
-    }
-  }
-
-  /** @param leaveQueue is called before a wait for the rate limit, which then paces the request. */
-  async #begin(
-    request: CheckedRequest,
-    tag: RequestTag,
-    signal: AbortSignal,
-    leaveQueue: () => void,
-  ): Promise<SigningSession> {
-    const { key, message, shown, parsed, messageHash, derived, ecdsa, requestId, meta } = request;
-    const { deps, options } = this.#context;
+  /** Waits for the key's rate limit, and then in its queue for a session. */
+  async #open(request: CheckedRequest, tag: RequestTag, signal: AbortSignal): Promise<RunningItem> {
+    const { key, requestedBy, until: deadline } = request;
     // Only the request's first session checks that enough holders are connected. A long-running
     // request must survive a holder's outage.
     if (tag.bytes === undefined) await this.#requireHolders(request, signal);
-    let plan = planSignature(request, tag, options, deps);
-    checkCommon(plan.signed.proposal, this.#context.registry.policy, sizeOf(request));
     if (!this.#rates.tryEnter(key)) {
-      leaveQueue();
-      const { requestedBy, until: deadline } = request;
       await this.#rates.enter(key, { requestedBy, deadline, signal });
       throwIfAborted(signal);
-      // The key may have been stopped meanwhile, and less time is left for the session.
-      checkMaySign(deps.keyring.get(key.keyId), this.#context);
-      plan = planSignature(request, tag, options, deps);
+      // The key may have been stopped meanwhile.
+      checkMaySign(this.#context.deps.keyring.get(key.keyId), this.#context);
     }
-    const { signed, body, origin } = plan;
-    await checkProgram(deps.policyProgram, signed, request);
-    const share = await this.#ownShare(request);
-    const start = {
-      signed,
-      boot: options.boot,
-      key,
-      message,
-      shown,
-      parsed,
-      messageHash,
-      options: request.options,
-      derived,
-      ecdsa,
-      requestId,
-      meta,
-      origin,
-      clearance: request.clearance,
-      evidence: request.evidence,
-      ...(share === undefined ? {} : { share }),
-    };
-    const session = await this.#sessions.open(start, body, []).catch((thrown: unknown) => {
-      share?.signingShare.wipe();
-      throw thrown;
-    });
-    session.replicateProposal();
-    session.probe();
-    const { distribution } = request;
-    if (distribution !== undefined)
-      session.onEnd(distribution.onHolderReady(() => session.replicateProposal()));
-    return session;
-  }
-
-  /**
-   * Opens this host's share, if it has one.
-   * @throws the errors of `readReturnedShare` and `Clearance.record`.
-   */
-  async #ownShare({ key, share, clearance }: CheckedRequest): Promise<KeyShare | undefined> {
-    const { deps, self, shares } = this.#context;
-    const holds = isHolder(key, self);
-    if (clearance && holds) await clearance.record();
-    if (share !== undefined) return readReturnedShare(share, key, self, deps.suites);
-    return holds ? shares.open(key) : undefined;
+    return this.queue.enter({ request, tag }, signal);
   }
 
   /** @throws INSUFFICIENT_PARTIES, INTERRUPTED. */
@@ -375,33 +278,18 @@ export class SignRequests {
     });
   }
 
-  /**
-   * If the session is slow, searches the DHT for a signature that was made while this host was
-   * offline.
-   */
-  #searchLater(session: SigningSession, request: CheckedRequest): void {
-    const { results, deps, latency, background } = this.#context;
-    const search = async (): Promise<void> => {
-      const found = await results.find(request, 'anywhere');
-      if (found !== undefined) session.offer(found.envelope);
-    };
-    const stop = deps.clock.after(latency.slowAfterMs(request.key.keyId, SEARCH_DELAY_MS), () => {
-      background('look up an existing signature', search());
-    });
-    session.onEnd(stop);
-  }
-
   async #outcome(
-    session: SigningSession,
+    running: RunningItem,
     request: CheckedRequest,
     signal: AbortSignal,
     onLeave: () => void,
   ): Promise<SignResult> {
-    const outcome = await this.#endOf(session, request, signal, onLeave);
+    const { session, item } = running;
+    const outcome = await this.#endOf(running, request, signal, onLeave);
     if (outcome.state === 'expired') {
       throw noSignature(session, request, outcome.silent, this.#context);
     }
-    const expired = outcome.state === 'failed' ? session.expiredHolders : [];
+    const expired = outcome.state === 'failed' ? session.expiredHolders(item) : [];
     if (expired.length > 0) throw noSignature(session, request, expired, this.#context);
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     const { result, attempts } = outcome;
@@ -420,10 +308,9 @@ export class SignRequests {
       written.then(resolve, reject).then(deps.clock.after(OUTBOX_WAIT_MS, resolve));
     });
   }
-
-  #cancel(session: SigningSession): void {
-    session.cancel(this.#context.self, 'the client disconnected');
-  }
 }
+
+const abandon = ({ session, item }: RunningItem): void =>
+  session.abandon(item, 'the client disconnected');
 
 const newSharedRequest = (): SharedRequest => ({ bytes: undefined, clients: 0 });

@@ -13,6 +13,7 @@ import type { PeerId } from '../../../base/brands.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { showSessionHint } from '../../../base/hints.ts';
+import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { SignContext } from './context.ts';
@@ -75,12 +76,12 @@ export function retryDelayMs(next: NextStep, remainingMs: number): number | unde
 
 /** Explains why holders that are connected and responsive could not sign with an ECDSA key. */
 function otProblems(
-  { content, unpaired }: SigningSession,
+  { key, unpaired }: SigningSession,
   { otSetups }: SignContext,
 ): ReadonlyMap<PeerId, string> {
   const problems = new Map<PeerId, string>();
-  if (content.ecdsa === undefined) return problems;
-  for (const { peerId } of content.key.parties) {
+  if (!isEcdsaSuite(key.suite)) return problems;
+  for (const { peerId } of key.parties) {
     const waitMs = otSetups.exclusionMs(peerId);
     if (waitMs > 0) {
       const wait = durationText(waitMs);

@@ -1,7 +1,8 @@
 /**
  * The arbiter: a pure state machine that picks the one session that this host works on when several
  * sessions sign the same request (invariant S6 in src/INVARIANTS.md). The other sessions are
- * superseded and yield to that session. Each holder of a key share runs its own arbiter.
+ * superseded and yield to that session. Each holder of a key share runs its own arbiter for each
+ * request. A session with several items yields only the items that it has lost.
  *
  * Sessions are preferred in this order:
  * 1. A session with a lease. When this host sends a signature share, the receiving coordinator gets
@@ -29,7 +30,7 @@
  * | tick     | time has passed, so leases may have expired                      |
  * @module
  */
-import type { Millis, PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
+import type { Millis, PeerId, SessionId } from '../../../../base/brands.ts';
 import { compareText } from '../../../../base/bytes.ts';
 
 interface Lease {
@@ -57,8 +58,8 @@ interface ActiveSession {
   readonly supersession: Supersession | undefined;
 }
 
-/** The active sessions of each request. */
-export type ArbiterState = ReadonlyMap<RequestId, readonly ActiveSession[]>;
+/** The active sessions of one request. */
+export type ArbiterState = readonly ActiveSession[];
 
 /**
  * A signature share is about to be sent. The caller must deliver this event before the session
@@ -77,9 +78,8 @@ export type ArbiterEvent =
   /** The coordinator is unreachable, so it cannot deliver a signature made from the share. */
   | { readonly type: 'gone'; readonly coordinator: PeerId };
 
-/** An event with its request and session. `now` is monotonic time. */
+/** An event with its session. `now` is monotonic time. */
 export type ArbiterInput = ArbiterEvent & {
-  readonly requestId: RequestId;
   /** Ignored for `gone` and `tick`. */
   readonly sid: SessionId;
   /** The key epoch (generation of shares) that the session signs with. @default 0 */
@@ -104,12 +104,12 @@ export interface ArbiterStep {
   readonly recheckMs: number | undefined;
 }
 
-export const NO_SESSIONS: ArbiterState = new Map();
+export const NO_SESSIONS: ArbiterState = [];
 
 /** Processes one input. Duplicate `opened` events and unknown sessions are ignored. */
 export function stepArbiter(state: ArbiterState, input: ArbiterInput): ArbiterStep {
-  const { requestId, now } = input;
-  const active = applyEvent(state.get(requestId) ?? [], input);
+  const { now } = input;
+  const active = applyEvent(state, input);
   const leased = active.filter((session) => leaseRemainingMs(session, now) > 0);
   const winner = pickWinner(leased.length > 0 ? leased : active);
   const yieldTo = winner === undefined ? undefined : { by: winner, leased: leased.length > 0 };
@@ -119,13 +119,10 @@ export function stepArbiter(state: ArbiterState, input: ArbiterInput): ArbiterSt
   }));
   const decisions = updated
     .filter((session, i) => !isSame(session.supersession, active[i]?.supersession))
-    .map(({ sid, supersession }) => ({ sid, supersession: supersession }));
-  const next = new Map(state);
-  if (updated.length > 0) next.set(requestId, updated);
-  else next.delete(requestId);
+    .map(({ sid, supersession }) => ({ sid, supersession }));
   const needsRecheck = leased.length > 0 && active.length > 1;
   const untilFree = Math.max(1, ...leased.map((session) => leaseRemainingMs(session, now)));
-  return { state: next, decisions, recheckMs: needsRecheck ? untilFree : undefined };
+  return { state: updated, decisions, recheckMs: needsRecheck ? untilFree : undefined };
 }
 
 function applyEvent(

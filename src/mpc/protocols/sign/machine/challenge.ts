@@ -1,7 +1,8 @@
 /**
  * Lets the signing state machine sign messages that are too large to keep in memory. The Schnorr
  * challenge hashes the group commitment followed by the whole message. Every signing attempt
- * therefore has to read the message from disk, which a pure state machine cannot do.
+ * therefore has to read the message from disk, which a pure state machine cannot do. Such a message is
+ * always the only item of its session.
  *
  * A handler that lacks the hash throws {@link ChallengeNeeded}. The step is rolled back, its input
  * is deferred, and a `challenge` effect asks the machine's caller for the hash. Other inputs that
@@ -18,7 +19,9 @@ import { toHex } from '../../../../base/bytes.ts';
 import { assert, BzzzError } from '../../../../base/errors.ts';
 import { challengeName } from '../../../../threshold/frost/hashed.ts';
 import type { FrostSuite, NonceCommitment, Suite } from '../../../../threshold/types.ts';
-import type { SigningInput, SigningStart, SigningState, SigningStep } from './types.ts';
+import type { SigningRequest } from '../../../policy/request.ts';
+import { requestOf } from './items.ts';
+import type { SigningInput, SigningState, SigningStep } from './types.ts';
 
 /** Limit on the hashes that one peer can trigger per session. An honest coordinator needs fewer. */
 const HASHES_PER_PEER = 32;
@@ -34,7 +37,7 @@ export class ChallengeNeeded extends Error {
   }
 }
 
-type MessageAndKey = Pick<SigningStart, 'message' | 'derived'>;
+type MessageAndKey = Pick<SigningRequest, 'message' | 'derived'>;
 
 /** @throws ChallengeNeeded if the challenge for these commitments is not known yet. */
 export function requireChallenge(
@@ -60,7 +63,7 @@ export function requireVerifiable(
 }
 
 function requireKnown(
-  { challenges }: Exclude<SigningStart['message'], Uint8Array>,
+  { challenges }: Exclude<SigningRequest['message'], Uint8Array>,
   groupCommitment: Uint8Array,
   groupKey: Uint8Array,
 ): void {
@@ -102,7 +105,8 @@ export function recordChallenge(
 ): { readonly state: SigningState; readonly inputs: readonly SigningInput[] } {
   const name = toHex(groupCommitment);
   const { session } = state;
-  const { message, derived } = session.start;
+  const request = requestOf(session, 0);
+  const { message, derived } = request;
   const inputs = state.awaitingHash.get(name);
   if (inputs === undefined || message instanceof Uint8Array) return { state, inputs: [] };
   const awaitingHash = new Map(state.awaitingHash);
@@ -111,6 +115,6 @@ export function recordChallenge(
     challengeName(groupCommitment, derived.publicKey),
     digest,
   );
-  const start = { ...session.start, message: { ...message, challenges } };
+  const start = { ...session.start, items: [{ ...request, message: { ...message, challenges } }] };
   return { state: { ...state, awaitingHash, session: { ...session, start } }, inputs };
 }

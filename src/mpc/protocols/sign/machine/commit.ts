@@ -1,39 +1,44 @@
 /**
- * FROST round one on a holder of a key share (RFC 9591 §5.1). The holder generates a nonce pair for
- * one attempt of one coordinator and replies with its commitment. The pair is never used for
- * another attempt. A slot identifies an attempt by its coordinator and the coordinator's counters.
+ * FROST round one on a holder of a key share (RFC 9591 §5.1). For one attempt of one coordinator, the
+ * holder generates a nonce pair per item and replies with their commitments. A pair is never used
+ * for another attempt or item. A slot identifies an attempt by its coordinator and the coordinator's
+ * counters.
  * @module
  */
 
 import { BzzzError } from '../../../../base/errors.ts';
+import { reportFinished } from './finish.ts';
+import { activeItems, listItems, readItems } from './items.ts';
+import { declineSuperseded } from './lease.ts';
 import { type MessageOf, type Received, signMessage } from './messages.ts';
-import { slotOf } from './package.ts';
+import { joinPoints, slotOf } from './package.ts';
 import type { Slot } from './session-nonces.ts';
 import {
   canSign,
   frostSuite,
   type StepContext,
-  send,
   sendSigned,
   setTimer,
   slotName,
 } from './step-context.ts';
-import type { SignedCommitment } from './types.ts';
+import type { Items, SignedCommitment } from './types.ts';
 
 /**
- * Handles a coordinator's request, unless this host has yielded to another session.
+ * Handles a coordinator's request, unless none of its items is active here.
  * @param respond {@link sendCommitment}, or its counterpart for ECDSA.
  * @throws BAD_MESSAGE if this host cannot sign.
  */
 export function onCommitRequest(
   context: StepContext,
   received: Received<MessageOf<'commitRequest'>>,
-  respond: (context: StepContext, slot: Slot) => void,
+  respond: (context: StepContext, slot: Slot, items: Items) => void,
 ): void {
   const { state } = context;
-  const { author } = received;
-  if (state.supersededBy !== undefined) {
-    send(context, [author], { kind: 'superseded', by: state.supersededBy });
+  const { author, message } = received;
+  const items = readItems(state.session, message);
+  const unfinished = reportFinished(context, author, items);
+  if (activeItems(state, unfinished).length === 0) {
+    declineSuperseded(context, author, unfinished);
     return;
   }
   if (!canSign(context)) {
@@ -45,11 +50,11 @@ export function onCommitRequest(
       },
     );
   }
-  respond(context, slotOf(received));
+  respond(context, slotOf(received), items);
 }
 
 /** A repeated request gets the same commitment; a later attempt gets a new one. */
-export function sendCommitment(context: StepContext, slot: Slot): void {
+export function sendCommitment(context: StepContext, slot: Slot, items: Items): void {
   const { state } = context;
   const { coordinator: author } = slot;
   const known = state.sessionNonces.commitmentFor(slot);
@@ -63,32 +68,31 @@ export function sendCommitment(context: StepContext, slot: Slot): void {
       `${author} requested a commitment for attempt ${slotName(slot)}, which has ended`,
     );
   }
-  const commitment = makeCommitment(context, slot);
+  const commitment = makeCommitment(context, slot, items);
   if (commitment !== undefined) sendSigned(context, [author], commitment.envelope);
   noteProgress(context, slot, 'request');
 }
 
 /**
- * Generates and keeps the nonces for a slot. Returns their commitment, or undefined without a key
+ * Generates and keeps the nonces for a slot. Returns their commitments, or undefined without a key
  * share.
  */
 export function makeCommitment(
   { state, deps }: StepContext,
   slot: Slot,
+  items: Items,
 ): SignedCommitment | undefined {
-  const { start, sid } = state.session;
-  if (start.share === undefined) return undefined;
-  const { nonces, commitment } = frostSuite(deps).commit(start.share, deps.random);
-  const { hiding, binding, index } = commitment;
-  const { coordinator, boot, counter } = slot;
-  const holderBoot = start.boot;
-  const envelope = signMessage(
-    sid,
-    { kind: 'commitment', driver: coordinator, boot, counter, holderBoot, hiding, binding },
-    deps,
-  );
-  state.sessionNonces.put({ slot, nonces, commitment, envelope });
-  return { author: deps.self, index, holderBoot, hiding, binding, envelope };
+  const { session } = state;
+  const { share, boot: holderBoot } = session.start;
+  if (share === undefined) return undefined;
+  const pairs = new Map(items.map((item) => [item, frostSuite(deps).commit(share, deps.random)]));
+  const points = new Map([...pairs].map(([item, { commitment }]) => [item, commitment]));
+  const { coordinator: driver, boot, counter } = slot;
+  const fields = { driver, boot, counter, holderBoot, ...listItems(session, items) };
+  const body = { kind: 'commitment', ...fields, ...joinPoints([...points.values()]) } as const;
+  const envelope = signMessage(session.sid, body, deps);
+  state.sessionNonces.put({ slot, pairs, envelope });
+  return { author: deps.self, index: share.index, holderBoot, points, envelope };
 }
 
 /**

@@ -5,6 +5,9 @@
  * coordinator retries with others. It counts each holder's missed timeouts, and prefers the holders
  * with the fewest.
  *
+ * An attempt covers the active items that its signers have not refused. Each item ends as soon as it
+ * has its shares. The next attempt starts for the rest once this one can finish no more of them.
+ *
  * Any host in the session can become a coordinator, and several may coordinate at once. Each uses
  * only commitments that were made for it. A signer that sends a signature share grants that
  * coordinator a short lease, during which it declines other coordinators. A signer that declines
@@ -18,17 +21,35 @@
 import type { PeerId } from '../../../../base/brands.ts';
 import { compareText } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
+import { aggregate } from './aggregate.ts';
 import { makeCommitment } from './commit.ts';
 import { readSigners } from './ecdsa-attempt.ts';
 import { directSigners, readySigners, recordFailure } from './ecdsa-coordinator.ts';
 import { startRounds } from './ecdsa-signer.ts';
 import { accuse } from './evidence.ts';
+import {
+  activeItems,
+  type Batch,
+  batchesOf,
+  byItem,
+  itemAt,
+  listItems,
+  readItems,
+  usableHolders,
+} from './items.ts';
 import { ABANDONED } from './lease.ts';
 import { type MessageBody, type MessageOf, messagePayload, type Received } from './messages.ts';
-import { attemptId, readCommitment, slotOf } from './package.ts';
+import {
+  attemptId,
+  hasValidPoints,
+  joinPoints,
+  listsOf,
+  readCommitment,
+  slotOf,
+} from './package.ts';
 import type { Slot } from './session-nonces.ts';
 import { compareSlots } from './session-nonces.ts';
-import { adoptAttempt, aggregate, shareTimer } from './share.ts';
+import { adoptAttempt, shareTimer } from './share.ts';
 import {
   canSign,
   clearTimer,
@@ -39,9 +60,15 @@ import {
   sendSigned,
   setTimer,
   signersOf,
-  usableHolders,
 } from './step-context.ts';
-import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState } from './types.ts';
+import type {
+  Attempt,
+  Commitment,
+  Coordination,
+  Items,
+  SignedCommitment,
+  SigningState,
+} from './types.ts';
 
 /**
  * How many times a coordinator retries because signers yielded without holding it against them,
@@ -54,14 +81,19 @@ const MAX_EXCUSED_YIELDS = 3;
 /** How a protocol chooses the signers of an attempt and sends them its package. */
 interface Selection {
   /** Sends the package without asking the holders first. Returns false if it cannot. */
-  startAtOnce(context: StepContext, slot: Slot): boolean;
+  startAtOnce(context: StepContext, slot: Slot, batch: Batch): boolean;
   /** Returns this host's own commitment, if the protocol has commitments. */
-  commit(context: StepContext, slot: Slot): SignedCommitment | undefined;
+  commit(context: StepContext, slot: Slot, items: Items): SignedCommitment | undefined;
   /**
    * Sends the package if the responses to the `commitRequest` allow it. Returns false otherwise.
    * @param isTimeout true if the wait for more responses has just timed out.
    */
-  startIfReady(context: StepContext, coordination: Coordination, isTimeout: boolean): boolean;
+  startIfReady(
+    context: StepContext,
+    coordination: Coordination,
+    batch: Batch,
+    isTimeout: boolean,
+  ): boolean;
   /** How many times the wait for those responses has been lengthened. */
   backoff(state: SigningState): number;
 }
@@ -69,14 +101,15 @@ interface Selection {
 const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
   frost: {
     startAtOnce: startPooled,
-    commit: (context, slot) => (canSign(context) ? makeCommitment(context, slot) : undefined),
-    startIfReady(context, coordination, isTimeout) {
+    commit: (context, slot, items) =>
+      canSign(context) ? makeCommitment(context, slot, items) : undefined,
+    startIfReady(context, coordination, { holders, items }, isTimeout) {
       const { misses, session } = context.state;
-      const all = candidates(context, coordination);
-      const isWaitOver = isTimeout || all.length === usableHolders(context).length;
+      const all = candidates(context, coordination, holders);
+      const isWaitOver = isTimeout || all.length === holders.length;
       const usable = all.filter(({ author }) => isWaitOver || !misses.has(author));
       const isEnough = usable.length >= session.start.key.threshold;
-      if (isEnough) sendPackage(context, coordination, usable);
+      if (isEnough) sendPackage(context, { ...coordination, items }, usable);
       return isEnough;
     },
     // Quick, faulty holders must not exclude a slow, honest one. Every earlier attempt counts, so
@@ -84,17 +117,15 @@ const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
     backoff: ({ counter }) => counter - 1,
   },
   ecdsa: {
-    startAtOnce(context, slot) {
-      // The previous attempt, if there was one, is being replaced.
-      recordFailure(context);
-      const signers = directSigners(context, freeHolders(context));
-      if (signers !== undefined) sendSigners(context, newCoordination(slot), signers);
+    startAtOnce(context, slot, { holders, items }) {
+      const signers = directSigners(context, freeHolders(context, holders));
+      if (signers !== undefined) sendSigners(context, newCoordination(slot, items), signers);
       return signers !== undefined;
     },
     commit: () => undefined,
-    startIfReady(context, coordination) {
-      const signers = readySigners(context, coordination);
-      if (signers !== undefined) sendSigners(context, coordination, signers);
+    startIfReady(context, coordination, { holders, items }) {
+      const signers = readySigners(context, coordination, holders);
+      if (signers !== undefined) sendSigners(context, { ...coordination, items }, signers);
       return signers !== undefined;
     },
     // In each pass, every set of signers has failed.
@@ -108,24 +139,49 @@ const selectionOf = ({ deps }: StepContext): Selection => SELECTIONS[deps.suite.
 export function startAttempt(context: StepContext): void {
   const { state, deps } = context;
   const { boot, countFrom = 0 } = state.session.start;
+  const items = activeItems(state);
+  if (items.length === 0) return;
+  const batches = batchesOf(state, items, state.counter);
   state.counter++;
   const counter = countFrom + state.counter;
   const slot = { coordinator: deps.self, boot, counter };
   clearTimer(context, 'takeover');
   emit(context, 'driving', { attempt: state.counter });
+  // The previous ECDSA attempt, if there was one, is being replaced.
+  recordFailure(context);
   const selection = selectionOf(context);
-  if (selection.startAtOnce(context, slot)) return;
-  const request = send(context, usableHolders(context), { kind: 'commitRequest', boot, counter });
-  const own = selection.commit(context, slot);
+  if (batches.some((batch) => selection.startAtOnce(context, slot, batch))) return;
+  const body = {
+    kind: 'commitRequest',
+    boot,
+    counter,
+    ...listItems(state.session, items),
+  } as const;
+  const request = send(context, usableHolders(state, items), body);
+  const own = selection.commit(context, slot, items);
   const commitments = new Map(own === undefined ? [] : [[own.author, own]]);
   const { commitRetryMs, retryMaxMs } = deps.timing;
   const waitMs = Math.min(retryMaxMs, commitRetryMs * 1.5 ** selection.backoff(state));
-  state.coordination = { ...newCoordination(slot), request, commitments, waitMs };
+  state.coordination = { ...newCoordination(slot, items), request, commitments, waitMs };
   setTimer(context, 'coordinator', waitMs);
 }
 
-const newCoordination = (slot: Slot): Coordination => ({
+/** Sends a package for the first batch whose holders have responded. Returns false if there is none. */
+function startIfReady(
+  context: StepContext,
+  coordination: Coordination,
+  isTimeout: boolean,
+): boolean {
+  const { state } = context;
+  return batchesOf(state, coordination.items, state.counter - 1).some((batch) =>
+    selectionOf(context).startIfReady(context, coordination, batch, isTimeout),
+  );
+}
+
+const newCoordination = (slot: Slot, items: Items): Coordination => ({
   slot,
+  requested: items,
+  items,
   request: undefined,
   commitments: new Map(),
   ready: new Map(),
@@ -141,39 +197,35 @@ function sendSigners(
   chosen: readonly PeerId[],
 ): void {
   const { state, deps } = context;
-  const { boot, counter } = coordination.slot;
   const signers = [...state.session.holders.keys()].filter((peer) => chosen.includes(peer));
-  const body = { kind: 'signers', boot, counter, signers } as const;
-  const members = readSigners(state.session, signers);
-  const attempt = {
-    use: 'ecdsa',
-    ...sendToSigners(context, coordination, signers, body),
-    members,
-  } as const;
+  const sent = sendToSigners(context, coordination, signers, { kind: 'signers', signers });
+  const attempt = { use: 'ecdsa', ...sent, members: readSigners(state.session, signers) } as const;
   awaitShares(context, { ...coordination, signers }, attempt);
-  if (signers.includes(deps.self)) startRounds(context, attempt);
+  if (signers.includes(deps.self)) startRounds(context, attempt, attempt.items);
 }
 
 /**
  * Skips round one by using commitments that holders sent in advance (preprocessed commitments).
  * Returns false if there are too few.
  */
-function startPooled(context: StepContext, slot: Slot): boolean {
+function startPooled(context: StepContext, slot: Slot, { holders, items }: Batch): boolean {
   const { state, deps } = context;
   if (deps.nonces === undefined || !canSign(context)) return false;
-  const members = deps.nonces.draw(
-    freeHolders(context).filter((peer) => !state.lostNonces.has(peer)),
-  );
-  if (members === undefined) return false;
-  const pairs = members.map(({ author, holderBoot, seq, hiding, binding }) => ({
-    holder: author,
-    boot: holderBoot,
-    seq,
-    hiding,
-    binding,
-  }));
-  const { boot, counter } = slot;
-  startRoundTwo(context, newCoordination(slot), members, { kind: 'pooled', boot, counter, pairs });
+  const usable = freeHolders(context, holders).filter((peer) => !state.lostNonces.has(peer));
+  const drawn = deps.nonces.draw(usable, items.length);
+  if (drawn === undefined) return false;
+  const members = drawn.map((list): Commitment => {
+    const [{ author, index, holderBoot }] = list;
+    const points = byItem(items, list);
+    const seqs = new Map([...points].map(([item, { seq }]) => [item, seq]));
+    return { author, index, holderBoot, points, seqs };
+  });
+  const pairs = drawn.map((list) => {
+    const [{ author: holder, holderBoot: boot, seq }, ...rest] = list;
+    const next = rest.map((one) => one.seq);
+    return { holder, boot, seq, ...(next.length > 0 && { next }), ...joinPoints(list) };
+  });
+  startRoundTwo(context, newCoordination(slot, items), members, { kind: 'pooled', pairs });
   return true;
 }
 
@@ -189,7 +241,7 @@ export function onSpent(context: StepContext, received: Received<MessageOf<'spen
   const member = members.find(({ author }) => author === received.author);
   if (
     attempt === undefined ||
-    member?.seq === undefined ||
+    member?.seqs === undefined ||
     compareSlots(attempt.slot, slot) !== 0
   ) {
     throw new BzzzError(
@@ -203,10 +255,8 @@ export function onSpent(context: StepContext, received: Received<MessageOf<'spen
 }
 
 /** Returns the holders that are expected to respond promptly. */
-const freeHolders = (context: StepContext): readonly PeerId[] => {
-  const { misses, skipped } = context.state;
-  return usableHolders(context).filter((peer) => !misses.has(peer) && !skipped.has(peer));
-};
+const freeHolders = ({ state }: StepContext, holders: readonly PeerId[]): readonly PeerId[] =>
+  holders.filter((peer) => !state.misses.has(peer) && !state.skipped.has(peer));
 
 /**
  * Handles a signer that declined our attempt. The signer is busy with session `by` of the same
@@ -216,6 +266,8 @@ const freeHolders = (context: StepContext): readonly PeerId[] => {
  * enough other holders are free, we retry without that signer. Otherwise we retry after a shortened
  * wait, because leases are short. If the other session has the lower id, this host will soon yield
  * to it too. Both kinds of retry count toward `MAX_EXCUSED_YIELDS`, because the claim may be false.
+ *
+ * If the signer declined only some items, the attempt continues with the others.
  * @throws BAD_MESSAGE if we are not waiting for a share from the sender.
  */
 export function onSignerYielded(
@@ -225,22 +277,33 @@ export function onSignerYielded(
   const { state } = context;
   const { author, message } = received;
   const { sid, start } = state.session;
-  if (!awaitsShare(state, author)) {
+  const { coordination } = state;
+  const named = readItems(state.session, message);
+  const declined = awaitedItems(state, author).filter((item) => named.includes(item));
+  if (coordination === undefined || declined.length === 0) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `${author} withdrew in favor of session ${message.by}, but no share was expected from it`,
     );
   }
+  if (declined.length < coordination.items.length) {
+    const items = coordination.items.filter((item) => !declined.includes(item));
+    state.coordination = { ...coordination, items };
+    if (!state.skipped.has(author) && ++state.yields > MAX_EXCUSED_YIELDS)
+      recordMiss(context, author);
+    state.skipped.add(author);
+    return;
+  }
   if (state.skipped.has(author)) return;
   state.skipped.add(author);
   const hasPriority = compareText(sid, message.by) < 0;
-  const enough = freeHolders(context).length >= start.key.threshold;
+  const enough = freeHolders(context, usableHolders(state, declined)).length >= start.key.threshold;
   if (hasPriority && enough && state.yields < MAX_EXCUSED_YIELDS) {
     state.yields++;
     startAttempt(context);
-  } else if (state.coordination !== undefined) {
-    shortenWait(context, state.coordination);
-    if (message.by === sid) abandonAttempt(context, state.coordination, author);
+  } else {
+    shortenWait(context, coordination);
+    if (message.by === sid) abandonAttempt(context, coordination, author);
   }
 }
 
@@ -277,19 +340,18 @@ function shortenWait(context: StepContext, coordination: Coordination): void {
   setTimer(context, 'coordinator', waitMs);
 }
 
-/** True if `peer` is a signer of our current attempt and has not sent its share. */
-function awaitsShare({ attempts, coordination }: StepContext['state'], peer: PeerId): boolean {
+/** Returns the items for which our current attempt waits for a share from `peer`. */
+function awaitedItems({ attempts, coordination }: SigningState, peer: PeerId): Items {
   const attempt = attempts.get(coordination?.attempt ?? '');
-  const isMissing = attempt?.members.some(
-    ({ author, index }) => author === peer && !attempt.shares.has(index),
-  );
-  return isMissing === true;
+  const member = attempt?.members.find(({ author }) => author === peer);
+  if (coordination === undefined || attempt === undefined || member === undefined) return [];
+  return coordination.items.filter((item) => !attempt.shares.get(member.index)?.has(item));
 }
 
 /** Retries immediately if a signer whose share we are waiting for has disconnected. */
 export function onSignerGone(context: StepContext, peer: PeerId): void {
   const { state } = context;
-  if (!awaitsShare(state, peer)) return;
+  if (awaitedItems(state, peer).length === 0) return;
   recordMiss(context, peer);
   startAttempt(context);
 }
@@ -312,24 +374,25 @@ export function onCommitment(
 ): void {
   const { state, deps } = context;
   const { coordination, session } = state;
-  const { slot, commitment, pointError } = readCommitment(session, deps, received);
+  const { slot, commitment } = readCommitment(session, received);
   if (
     coordination === undefined ||
     coordination.attempt !== undefined ||
     slot.coordinator !== deps.self ||
-    compareSlots(slot, coordination.slot) !== 0
+    compareSlots(slot, coordination.slot) !== 0 ||
+    [...commitment.points.keys()].join() !== coordination.requested.join()
   ) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `${received.author} sent a commitment that matches no active attempt`,
     );
   }
-  if (pointError !== undefined) {
+  const known = coordination.commitments.get(commitment.author);
+  if (known !== undefined && known.holderBoot >= commitment.holderBoot) return;
+  if (!hasValidPoints(deps, commitment)) {
     accuse(context, { fault: 'badCommitment', commitment: received.envelope });
     return;
   }
-  const known = coordination.commitments.get(commitment.author);
-  if (known !== undefined && known.holderBoot >= commitment.holderBoot) return;
   const commitments = new Map(coordination.commitments);
   commitments.delete(commitment.author);
   commitments.set(commitment.author, commitment);
@@ -337,34 +400,41 @@ export function onCommitment(
 }
 
 /**
- * Runs after every input. Starts a new attempt if the current one cannot finish, and sends the
- * signing package once there are enough commitments.
+ * Runs after every input. Starts a new attempt if the current one can finish no more items, and sends
+ * the signing package once there are enough commitments.
  */
 export function advanceCoordination(context: StepContext): void {
   const { state } = context;
   if (state.phase !== 'running' || state.coordination === undefined) return;
   const attempt = state.attempts.get(state.coordination.attempt ?? '');
-  if (attempt !== undefined && cannotFinish(context, attempt)) startAttempt(context);
-  if (state.coordination.attempt !== undefined) return;
-  selectionOf(context).startIfReady(context, state.coordination, false);
+  const active = activeItems(state, state.coordination.items);
+  const items = active.filter((item) => !attempt || canFinish(context, attempt, item));
+  // An attempt that has run out of items has not failed.
+  state.coordination = active.length === 0 ? undefined : { ...state.coordination, items };
+  if (items.length === 0) startAttempt(context);
+  if (state.coordination !== undefined && state.coordination.attempt === undefined)
+    startIfReady(context, state.coordination, false);
 }
 
-/** Whether the attempt has a faulty signer, or one that refused instead of sending its share. */
-const cannotFinish = ({ state }: StepContext, { failed, members, shares }: Attempt): boolean =>
-  failed ||
-  members.some(
+/** False if the attempt has a faulty signer, or one that refused instead of sending its share. */
+const canFinish = ({ state }: StepContext, attempt: Attempt, item: number): boolean =>
+  !attempt.failed &&
+  attempt.members.every(
     ({ author, index }) =>
-      state.culprits.has(author) || (state.refused.has(author) && !shares.has(index)),
+      !state.culprits.has(author) &&
+      (!itemAt(state, item).refused.has(author) || attempt.shares.get(index)?.has(item)),
   );
 
 /**
- * Returns the usable commitments, ordered by their holders' misses and then by arrival, so that a
+ * Returns the commitments of `holders`, ordered by their misses and then by arrival, so that a
  * faulty holder gains nothing by responding quickly.
  */
-function candidates(context: StepContext, coordination: Coordination): readonly SignedCommitment[] {
-  const usable = new Set(usableHolders(context));
-  const all = [...coordination.commitments.values()].filter(({ author }) => usable.has(author));
-  const { misses } = context.state;
+function candidates(
+  { state: { misses } }: StepContext,
+  { commitments }: Coordination,
+  holders: readonly PeerId[],
+): readonly SignedCommitment[] {
+  const all = [...commitments.values()].filter(({ author }) => holders.includes(author));
   return all.sort((a, b) => (misses.get(a.author) ?? 0) - (misses.get(b.author) ?? 0));
 }
 
@@ -378,22 +448,28 @@ function sendPackage(
 ): void {
   const { threshold } = context.state.session.start.key;
   const members = from.slice(0, threshold).sort((a, b) => a.index - b.index);
-  const { boot, counter } = coordination.slot;
   const commitments = members.map(({ envelope }) => envelope);
-  startRoundTwo(context, coordination, members, { kind: 'package', boot, counter, commitments });
+  startRoundTwo(context, coordination, members, { kind: 'package', commitments });
 }
+
+/** The fields of a package that do not follow from the coordination. */
+type PackageBody =
+  | Pick<MessageOf<'package'>, 'kind' | 'commitments'>
+  | Pick<MessageOf<'pooled'>, 'kind' | 'pairs'>
+  | Pick<MessageOf<'signers'>, 'kind' | 'signers'>;
 
 /** Sends a signing package to its signers and starts waiting for their shares. */
 function startRoundTwo(
   context: StepContext,
   coordination: Coordination,
   members: readonly Commitment[],
-  body: Extract<MessageBody, { readonly kind: 'package' | 'pooled' }>,
+  body: PackageBody,
 ): void {
   const signers = signersOf({ members });
   const sent = sendToSigners(context, coordination, signers, body);
-  awaitShares(context, coordination, { use: 'frost', ...sent, members });
-  // Compute our own share after sending, so that the other signers work in parallel.
+  const lists = listsOf(members, sent.items);
+  awaitShares(context, coordination, { use: 'frost', ...sent, members, lists });
+  // Compute our own shares after sending, so that the other signers work in parallel.
   if (signers.includes(context.deps.self))
     context.effects.push({ type: 'signOwn', attempt: sent.id });
 }
@@ -401,14 +477,16 @@ function startRoundTwo(
 /** Sends a package of any kind. Returns the fields that all attempts have. */
 function sendToSigners(
   context: StepContext,
-  { slot }: Coordination,
+  { slot, items }: Coordination,
   signers: readonly PeerId[],
-  body: MessageBody,
+  fields: PackageBody,
 ): Omit<Attempt, 'use' | 'members'> {
-  const { sid } = context.state.session;
+  const { session } = context.state;
+  const { boot, counter } = slot;
+  const body: MessageBody = { ...fields, boot, counter, ...listItems(session, items) };
   const envelope = send(context, signers, body);
-  const id = attemptId(sid, context.deps.self, messagePayload(sid, body));
-  return { id, slot, envelope, shares: new Map(), failed: false };
+  const id = attemptId(session.sid, context.deps.self, messagePayload(session.sid, body));
+  return { id, slot, envelope, items, shares: new Map(), failed: false };
 }
 
 function awaitShares(context: StepContext, coordination: Coordination, attempt: Attempt): void {
@@ -436,18 +514,19 @@ export function onCoordinatorTimer(context: StepContext): void {
   }
   if (coordination.attempt === undefined) {
     const timedOut = { ...coordination, hasTimedOut: true };
-    const hasStarted = selectionOf(context).startIfReady(context, timedOut, true);
-    if (!hasStarted) repeatCommitRequest(context, timedOut);
+    if (startIfReady(context, timedOut, true)) return;
+    // Items that have become active since the request must not wait for these.
+    if (activeItems(state).length > coordination.items.length) startAttempt(context);
+    else repeatCommitRequest(context, timedOut);
     return;
   }
   const attempt = state.attempts.get(coordination.attempt);
-  const missing = signersOf({
-    members: attempt?.members.filter(({ index }) => !attempt.shares.has(index)) ?? [],
-  });
+  const signers = attempt === undefined ? [] : signersOf(attempt);
+  const missing = signers.filter((peer) => awaitedItems(state, peer).length > 0);
   const { declinedBy } = coordination;
   markSilent(context, coordination, declinedBy === undefined ? missing : [declinedBy]);
-  // All shares have arrived but nobody aggregated them. Aggregating reveals any bad share.
-  if (attempt !== undefined && missing.length === 0) aggregate(context, attempt);
+  // Items may have all their shares although nobody aggregated them. Aggregating reveals a bad share.
+  if (attempt !== undefined) aggregate(context, attempt);
   if (state.phase === 'running') startAttempt(context);
 }
 
@@ -494,7 +573,8 @@ export function unresponsiveHolders({
 }
 
 function repeatCommitRequest(context: StepContext, coordination: Coordination): void {
-  const missing = usableHolders(context).filter((peer) => !coordination.commitments.has(peer));
+  const usable = usableHolders(context.state, coordination.items);
+  const missing = usable.filter((peer) => !coordination.commitments.has(peer));
   if (coordination.request !== undefined) sendSigned(context, missing, coordination.request);
   const waitMs = Math.min(context.deps.timing.retryMaxMs, coordination.waitMs * 2);
   context.state.coordination = { ...coordination, waitMs };

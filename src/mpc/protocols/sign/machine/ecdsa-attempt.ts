@@ -4,12 +4,14 @@
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
+import { taggedHash } from '../../../../base/bytes.ts';
 import { assert, BzzzError } from '../../../../base/errors.ts';
 import { Abort } from '../../../../threshold/dkls/abort.ts';
 import { CURVES } from '../../../../threshold/dkls/curves.ts';
 import { aggregateFragments, type SigningParameters } from '../../../../threshold/dkls/signer.ts';
 import { encodeSignature } from '../../../../threshold/suites/ecdsa-encoding.ts';
 import type { OtPort } from './ecdsa-rounds.ts';
+import { requestOf } from './items.ts';
 import { attemptIdBytes } from './package.ts';
 import type { EcdsaAttempt, Member, Session, SigningDeps } from './types.ts';
 
@@ -28,16 +30,26 @@ export function readSigners(session: Session, signers: readonly PeerId[]): reado
   throw new BzzzError('BAD_MESSAGE', 'the signers must be exactly a threshold of the holders');
 }
 
-/** The digest and the tweak are the ones that this host computed from the request. */
-export function parametersOf({ start }: Session, attempt: EcdsaAttempt): SigningParameters {
-  const { key, ecdsa } = start;
+/**
+ * Each item runs the protocol separately, under an id of its own. The digest and the tweak are the
+ * ones that this host computed from the item's request.
+ */
+export function parametersOf(
+  session: Session,
+  attempt: EcdsaAttempt,
+  item: number,
+): SigningParameters {
+  const { key, ecdsa } = requestOf(session, item);
   assert(ecdsa !== undefined, 'an ECDSA request must have a digest');
   const curve = CURVE_OF_SUITE[ecdsa.suite];
   return {
     curve,
     threshold: key.threshold,
     groupKey: curve.decode(key.groupKey),
-    attemptId: attemptIdBytes(attempt.id),
+    attemptId:
+      item === 0
+        ? attemptIdBytes(attempt.id)
+        : taggedHash('bzzz/sign/item/1', attempt.id, `${item}`),
     signers: attempt.members.map(({ index }) => index),
     digest: ecdsa.digest,
     tweak: ecdsa.tweak,
@@ -45,12 +57,16 @@ export function parametersOf({ start }: Session, attempt: EcdsaAttempt): Signing
 }
 
 /** Combines the fragments of all signers. Returns the encoded signature or the failed check. */
-export function combineFragments(session: Session, attempt: EcdsaAttempt): Uint8Array | Abort {
-  const { ecdsa } = session.start;
+export function combineFragments(
+  session: Session,
+  attempt: EcdsaAttempt,
+  item: number,
+  fragments: ReadonlyMap<number, Uint8Array>,
+): Uint8Array | Abort {
+  const { ecdsa } = requestOf(session, item);
   assert(ecdsa !== undefined, 'an ECDSA request must have a digest');
-  const fragments = new Map([...attempt.shares].map(([index, { share }]) => [index, share]));
   try {
-    const signature = aggregateFragments(parametersOf(session, attempt), fragments);
+    const signature = aggregateFragments(parametersOf(session, attempt, item), fragments);
     return encodeSignature(ecdsa.suite, signature);
   } catch (error) {
     if (error instanceof Abort) return error;

@@ -14,14 +14,7 @@ import type { AbortCheck, MessageOf, Received } from './messages.ts';
 import { slotOf } from './package.ts';
 import { compareSlots } from './session-nonces.ts';
 import { chooseSigners, type Dispute, nextPass, withFailure } from './signer-choice.ts';
-import {
-  canSign,
-  emit,
-  hasResponded,
-  type StepContext,
-  signersOf,
-  usableHolders,
-} from './step-context.ts';
+import { canSign, emit, hasResponded, type StepContext, signersOf } from './step-context.ts';
 import type { Coordination, EcdsaAttempt, SigningState } from './types.ts';
 
 /**
@@ -71,6 +64,7 @@ export function onReady(context: StepContext, received: Received<MessageOf<'read
 export function readySigners(
   context: StepContext,
   coordination: Coordination,
+  usable: readonly PeerId[],
 ): readonly PeerId[] | undefined {
   const { state, deps } = context;
   const { history } = state;
@@ -78,7 +72,6 @@ export function readySigners(
   const ot = otPort(deps);
   const ready = new Map(coordination.ready);
   ready.set(deps.self, canSign(context) ? ot.peers(deps.self) : []);
-  const usable = usableHolders(context);
   const connected = ot.ranked().filter((peer) => usable.includes(peer));
   const lacks = (a: PeerId, b: PeerId): boolean => ready.get(a)?.includes(b) === false;
   const canPair = (a: PeerId, b: PeerId): boolean => !lacks(a, b) && !lacks(b, a);
@@ -108,7 +101,7 @@ export const unpairedHolders = ({ session, coordination }: SigningState): readon
 export function recordFailure(context: StepContext, dispute?: Dispute): void {
   const { state, deps } = context;
   const signers = state.coordination?.signers;
-  state.ecdsaRounds.endRunOf(deps.self);
+  state.ecdsaRounds.endRunsOf(deps.self);
   if (signers === undefined) return;
   const history = withFailure(state.history, signers, dispute);
   if (history === state.history) return;

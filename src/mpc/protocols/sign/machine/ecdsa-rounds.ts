@@ -5,6 +5,7 @@
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
+import { LIMITS } from '../../../../base/limits.ts';
 import type { OtSetup } from '../../../../threshold/dkls/ot-setup.ts';
 import type { EcdsaSigner, Messages } from '../../../../threshold/dkls/signer.ts';
 import type { Work } from '../../../../threshold/dkls/work.ts';
@@ -29,7 +30,7 @@ export interface OtPort {
    */
   peers(coordinator: PeerId): readonly PeerId[];
   /** Returns undefined if a setup is missing or the coordinator has too many running attempts. */
-  borrow(coordinator: PeerId, peers: readonly PeerId[]): SetupLoan | undefined;
+  borrow(coordinator: PeerId, peers: readonly PeerId[], items: number): SetupLoan | undefined;
   /** Returns the connected holders in order of preference. This host is first if it is a holder. */
   ranked(): readonly PeerId[];
   /** Ranks a holder last for a while, because it was a signer of a failed attempt. */
@@ -42,24 +43,19 @@ export type Progress =
   | { readonly type: 'messages'; readonly round: 1 | 2; readonly messages: Messages }
   | { readonly type: 'fragment'; readonly fragment: Uint8Array };
 
-/** One signer's run of the three rounds, with the messages that it has received. */
+/** One signer's run of the three rounds for one item, with the messages that it has received. */
 export class SignerRun {
-  /** The attempt id. */
-  readonly id: string;
   readonly #signer: EcdsaSigner;
   readonly #peers: readonly number[];
-  readonly #loan: SetupLoan;
   readonly #received = { 1: new Map<number, Uint8Array>(), 2: new Map<number, Uint8Array>() };
   /** The round that is running or runs next. */
   #round: 1 | 2 | 3 = 1;
   #work: Work<Progress> | undefined;
 
   /** @param peers the indices of the other signers. */
-  constructor(id: string, signer: EcdsaSigner, peers: readonly number[], loan: SetupLoan) {
-    this.id = id;
+  constructor(signer: EcdsaSigner, peers: readonly number[]) {
     this.#signer = signer;
     this.#peers = peers;
-    this.#loan = loan;
   }
 
   /** The signers whose message the next round still needs. */
@@ -87,11 +83,10 @@ export class SignerRun {
     return step.value;
   }
 
-  /** Erases the secrets and returns the setups. Only {@link EcdsaRounds} calls this. */
+  /** Erases the secrets. Only {@link EcdsaRounds} calls this. */
   end(): void {
     this.#signer.wipe();
     for (const message of this.#received[1].values()) message.fill(0);
-    this.#loan.release();
   }
 
   *#nextRound(): Work<Progress> {
@@ -105,7 +100,7 @@ export class SignerRun {
 }
 
 /** The number of round 1 messages that are buffered per signer until their attempt starts. */
-const EARLY_MESSAGES = 4;
+const EARLY_MESSAGES = 4 * LIMITS.ecdsaItemsPerSession;
 
 /**
  * The number of attempts that a signer joins for one coordinator in one session. A short message
@@ -113,19 +108,34 @@ const EARLY_MESSAGES = 4;
  */
 const ATTEMPTS_PER_SESSION = 256;
 
-/** Holds at most one run per coordinator, and starts at most one run for each slot. */
+/** The unfinished runs of one attempt, by item. */
+interface Runs {
+  readonly id: string;
+  readonly loan: SetupLoan;
+  readonly runs: Map<number, SignerRun>;
+}
+
+interface EarlyMessage {
+  readonly id: string;
+  readonly item: number;
+  readonly message: Uint8Array;
+}
+
+/** Holds the runs of at most one attempt per coordinator, and starts them once for each slot. */
 export class EcdsaRounds {
-  readonly #runs = new Map<PeerId, SignerRun>();
+  readonly #attempts = new Map<PeerId, Runs>();
   readonly #latest = new Map<PeerId, Slot>();
   readonly #joined = new Map<PeerId, number>();
-  readonly #early = new Map<PeerId, { readonly id: string; readonly message: Uint8Array }[]>();
+  readonly #early = new Map<PeerId, EarlyMessage[]>();
 
-  get runs(): readonly SignerRun[] {
-    return [...this.#runs.values()];
+  /** The ids of the attempts that have a run. */
+  get attempts(): readonly string[] {
+    return [...this.#attempts.values()].map(({ id }) => id);
   }
 
-  find(id: string): SignerRun | undefined {
-    return this.runs.find((run) => run.id === id);
+  /** Returns an attempt's unfinished runs, by item. */
+  runsOf(id: string): ReadonlyMap<number, SignerRun> {
+    return [...this.#attempts.values()].find((one) => one.id === id)?.runs ?? new Map();
   }
 
   /** True if `slot` is later than all attempts of its coordinator that this host has joined. */
@@ -139,37 +149,45 @@ export class EcdsaRounds {
     return (this.#joined.get(coordinator) ?? 0) >= ATTEMPTS_PER_SESSION;
   }
 
-  /** Ends the coordinator's previous run, and closes the slot permanently. */
+  /** Ends the coordinator's previous runs, and closes the slot permanently. */
   close(slot: Slot): void {
     const { coordinator } = slot;
-    this.endRunOf(coordinator);
+    this.endRunsOf(coordinator);
     this.#latest.set(coordinator, slot);
     this.#joined.set(coordinator, (this.#joined.get(coordinator) ?? 0) + 1);
   }
 
-  /** Adds the run of a slot that was just closed. */
-  add({ coordinator }: Slot, run: SignerRun): void {
-    this.#runs.set(coordinator, run);
+  /** Adds the runs of a slot that was just closed. The loan is released when the last one ends. */
+  add({ coordinator }: Slot, runs: Runs): void {
+    this.#attempts.set(coordinator, runs);
   }
 
-  endRunOf(coordinator: PeerId): void {
-    this.#runs.get(coordinator)?.end();
-    this.#runs.delete(coordinator);
+  endRunsOf(coordinator: PeerId): void {
+    const ended = this.#attempts.get(coordinator)?.id;
+    this.end((id) => id === ended);
   }
 
   /** Ends every run for which `isOver` returns true. */
-  end(isOver: (id: string) => boolean): void {
-    for (const [coordinator, { id }] of this.#runs) if (isOver(id)) this.endRunOf(coordinator);
+  end(isOver: (id: string, item: number) => boolean): void {
+    for (const [coordinator, { id, runs, loan }] of this.#attempts) {
+      for (const [item, run] of runs) {
+        if (!isOver(id, item)) continue;
+        runs.delete(item);
+        run.end();
+      }
+      if (runs.size > 0) continue;
+      this.#attempts.delete(coordinator);
+      loan.release();
+    }
   }
 
   /** Buffers a round 1 message that arrived before the coordinator's list of signers. */
-  addEarly(from: PeerId, id: string, message: Uint8Array): void {
-    const early = [...(this.#early.get(from) ?? []), { id, message }];
-    this.#early.set(from, early.slice(-EARLY_MESSAGES));
+  addEarly(from: PeerId, message: EarlyMessage): void {
+    this.#early.set(from, [...(this.#early.get(from) ?? []), message].slice(-EARLY_MESSAGES));
   }
 
-  early(from: PeerId, id: string): Uint8Array | undefined {
-    return this.#early.get(from)?.find((item) => item.id === id)?.message;
+  early(from: PeerId, id: string, item: number): Uint8Array | undefined {
+    return this.#early.get(from)?.find((one) => one.id === id && one.item === item)?.message;
   }
 
   /** Ends all runs. Their slots remain closed. */

@@ -1,8 +1,9 @@
 /**
- * The endings of a signing session: completion, failure and expiry. After a failure, only a valid
- * signature can change the outcome, and only to `completed` (invariant S1 in src/INVARIANTS.md).
+ * The endings of a signing session and its items: completion, failure and expiry. After a failure,
+ * only a valid signature can change an outcome, and only to `completed` (invariant S1 in
+ * src/INVARIANTS.md).
  *
- * A result is a record that contains the finished signature. Its author is the holder (a host with
+ * A result is a record that contains a finished signature. Its author is the holder (a host with
  * a share of the key) that aggregated the signature and signed the record.
  * @module
  */
@@ -14,13 +15,21 @@ import { BzzzError, type ErrorCode, type ErrorShape } from '../../../../base/err
 import { refusalHint } from '../../../request-errors.ts';
 import type { Failure } from '../../../types.ts';
 import { requireVerifiable } from './challenge.ts';
+import {
+  itemAt,
+  listItems,
+  requestOf,
+  unfinishedItems,
+  updateItem,
+  usableHolders,
+} from './items.ts';
 import { discardIfPaused } from './lease.ts';
-import { packResult } from './messages.ts';
+import { packResults, SESSION_OVER } from './messages.ts';
 import {
   compareResults,
   openResult,
+  ownResult,
   resultRecord,
-  signResult,
   toSignatureResult,
   type VerifiedResult,
   verifyResult,
@@ -30,65 +39,81 @@ import {
   emit,
   hasResponded,
   type StepContext,
+  send,
   sendSigned,
   signersOf,
-  usableHolders,
 } from './step-context.ts';
-import type { Attempt, SigningState } from './types.ts';
+import type { Attempt, Items, SigningOutcome, SigningState } from './types.ts';
+
+/** Verified results, by item. */
+type Results = ReadonlyMap<number, VerifiedResult>;
 
 /**
- * Verifies a result from any party and completes the session with it.
- * @throws BAD_MESSAGE unless it is a valid result for this request. If the request asked for a
- * fresh signature, which forbids reusing an earlier one, the result must come from this session.
+ * Verifies results from any party, and completes their items.
+ * @returns the items whose result has changed.
+ * @throws BAD_MESSAGE unless each is a valid result for one of the items. If the session makes fresh
+ * signatures, which forbids reusing earlier ones, they must come from this session.
  */
-export function acceptResult(context: StepContext, envelope: Uint8Array): void {
+export function acceptResults(context: StepContext, envelopes: readonly Uint8Array[]): Items {
   const { state, deps } = context;
-  if (state.result !== undefined && equalBytes(state.result.envelope, envelope)) return;
-  const { start, sid } = state.session;
-  const { proposal } = start.signed;
-  const opened = openResult(envelope, deps.clusterId, deps.open);
-  if (opened.record.requestId !== proposal.requestId) {
-    throw new BzzzError('BAD_MESSAGE', 'received a signature for a different request');
-  }
-  if (proposal.fresh && opened.record.sid !== sid) {
-    throw new BzzzError(
-      'BAD_MESSAGE',
-      'received an existing signature, but a fresh signature was requested',
-    );
-  }
-  requireVerifiable(start, deps.suite, opened.record.signature);
+  const { session } = state;
+  const { fresh } = session.start.signed.proposal;
   // The key may have been reshared since this session began, and the new holders may have signed
   // the request. A fresh signature always comes from this session's own holders.
-  const epochs = proposal.fresh ? [] : (deps.epochs?.() ?? []);
-  const result = verifyResult(opened, { ...start, suite: deps.suite, epochs });
-  if (state.result !== undefined && compareResults(result, state.result) >= 0) return;
-  const first = state.phase !== 'completed';
-  state.result = result;
-  context.effects.push({ type: 'record', result });
-  if (first) complete(context, result);
+  const epochs = fresh ? [] : (deps.epochs?.() ?? []);
+  const results = new Map<number, VerifiedResult>();
+  for (const envelope of envelopes) {
+    const opened = openResult(envelope, deps.clusterId, deps.open);
+    const item = session.itemOf.get(opened.record.requestId);
+    if (item === undefined || results.has(item)) {
+      throw new BzzzError('BAD_MESSAGE', 'received a signature for a different request');
+    }
+    const known = itemAt(state, item).result;
+    if (known !== undefined && equalBytes(known.envelope, envelope)) continue;
+    if (fresh && opened.record.sid !== session.sid) {
+      throw new BzzzError(
+        'BAD_MESSAGE',
+        'received an existing signature, but a fresh signature was requested',
+      );
+    }
+    const request = requestOf(session, item);
+    requireVerifiable(request, deps.suite, opened.record.signature);
+    results.set(item, verifyResult(opened, { ...request, suite: deps.suite, epochs }));
+  }
+  return adoptResults(context, results);
 }
 
-function complete(context: StepContext, result: VerifiedResult): void {
+/** Keeps each result unless its item has a better one. Returns the items whose result has changed. */
+function adoptResults(context: StepContext, results: Results): Items {
   const { state } = context;
-  const others = forwardTargets(context, result);
-  cleanUp(context);
-  state.phase = 'completed';
-  emit(context, 'result', { author: result.author, sid: result.record.sid });
-  context.effects.push({
-    type: 'done',
-    outcome: {
+  const changed: number[] = [];
+  const forwarded: number[] = [];
+  let first: VerifiedResult | undefined;
+  for (const [item, result] of results) {
+    const known = itemAt(state, item).result;
+    if (known !== undefined && compareResults(result, known) >= 0) continue;
+    changed.push(item);
+    updateItem(context, item, { result });
+    context.effects.push({ type: 'record', item, result });
+    if (known !== undefined) continue;
+    first ??= result;
+    if (mustForward(context, result)) forwarded.push(item);
+    endItem(context, item, {
       state: 'completed',
       result: toSignatureResult(result),
       record: result.envelope,
       attempts: Math.max(1, state.packages),
       culprits: culpritList(context),
-    },
-  });
-  sendResult(context, others);
+    });
+  }
+  if (first !== undefined) emit(context, 'result', { author: first.author, sid: first.record.sid });
+  endIfFinished(context);
+  sendResults(context, state.session.members, forwarded);
+  return changed;
 }
 
 /**
- * Returns the hosts to which this party must forward a result. Normally the author broadcasts the
+ * Whether this party must forward a result to the other members. Normally the author broadcasts the
  * result. There are two exceptions, in which the other holders would otherwise wait for a timeout:
  *
  * - The author crashed while broadcasting. A coordinator that has taken over forwards the result.
@@ -96,64 +121,112 @@ function complete(context: StepContext, result: VerifiedResult): void {
  *   proposer forwards it even if it has yielded, because the new coordinator does not ask a holder
  *   again once it has that holder's commitment.
  */
-function forwardTargets(
-  { state, deps }: StepContext,
-  { author, record }: VerifiedResult,
-): readonly PeerId[] {
-  const { sid, rank, members, proposer } = state.session;
+function mustForward({ state, deps }: StepContext, { author, record }: VerifiedResult): boolean {
+  const { sid, rank, proposer } = state.session;
   const isCoordinator = state.coordination !== undefined;
-  const mustForward =
-    record.sid === sid
-      ? isCoordinator && rank > 0 && author !== deps.self
-      : isCoordinator || proposer === deps.self;
-  return mustForward ? members : [];
+  return record.sid === sid
+    ? isCoordinator && rank > 0 && author !== deps.self
+    : isCoordinator || proposer === deps.self;
 }
 
 /**
- * Wraps an aggregated signature in a signed result, completes the session and broadcasts the
- * result.
+ * Wraps an attempt's signatures in signed results, completes their items and broadcasts the results.
+ * @param signatures by item. An independent implementation must have verified them.
  */
-export function releaseSignature(
+export function releaseSignatures(
   context: StepContext,
   attempt: Attempt,
-  signature: Uint8Array,
+  signatures: ReadonlyMap<number, Uint8Array>,
 ): void {
   const { session } = context.state;
-  const { clusterId, signer } = context.deps;
-  const made = { sid: session.sid, signature, signers: signersOf(attempt) };
-  const record = signResult(resultRecord(session.start, clusterId, made), signer);
+  const { clusterId, signer, self } = context.deps;
+  if (signatures.size === 0 || !session.holders.has(self)) return;
+  const [sid, signers] = [session.sid, signersOf(attempt)];
+  const results = new Map<number, VerifiedResult>();
+  for (const [item, signature] of signatures) {
+    const record = resultRecord(requestOf(session, item), clusterId, { sid, signature, signers });
+    results.set(item, ownResult(record, signer));
+  }
   // Check again, because a pause can begin during the aggregation.
-  if (attempt.slot.coordinator === context.deps.self && discardIfPaused(context)) return;
-  acceptResult(context, record);
-  sendResult(context, session.members);
+  if (attempt.slot.coordinator === self && discardIfPaused(context)) return;
+  sendResults(context, session.members, adoptResults(context, results));
 }
 
-/** Sends the result, if there is one. */
-export function sendResult(context: StepContext, to: readonly PeerId[]): void {
-  const { result } = context.state;
-  if (result !== undefined) sendSigned(context, to, packResult(result.envelope));
+/** Sends the results that these items have. */
+export function sendResults(context: StepContext, to: readonly PeerId[], items: Items): void {
+  const records = items.flatMap((item) => itemAt(context.state, item).result?.envelope ?? []);
+  for (const message of packResults(records)) sendSigned(context, to, message);
 }
 
-/** Ends the session without a signature. */
+/**
+ * Sends a coordinator the results or refusals of the items that have ended here. Without a reply, it
+ * would wait until its deadline and delay any retry of the requests (invariant S4).
+ * @returns the other items.
+ */
+export function reportFinished(context: StepContext, coordinator: PeerId, items: Items): Items {
+  const { state } = context;
+  const unfinished = unfinishedItems(state, items);
+  if (unfinished.length === items.length) return items;
+  sendResults(context, [coordinator], items);
+  const failed = items.filter((item) => !unfinished.includes(item) && !itemAt(state, item).result);
+  const byReason = Map.groupBy(failed, (item) => itemAt(state, item).ownRefusal ?? SESSION_OVER);
+  for (const [refusal, alike] of byReason)
+    send(context, [coordinator], {
+      kind: 'refuse',
+      ...refusal,
+      ...listItems(state.session, alike),
+    });
+  return unfinished;
+}
+
+function endItem(context: StepContext, item: number, outcome: SigningOutcome): void {
+  updateItem(context, item, { outcome, supersession: undefined });
+  context.effects.push({ type: 'itemDone', item, outcome });
+}
+
+/** Ends the session once every item has an outcome, and again if a late result completes it. */
+export function endIfFinished(context: StepContext): void {
+  const { state } = context;
+  const outcomes = state.items.map(({ outcome }) => outcome);
+  const outcome = outcomes.find((one) => one?.state === 'completed') ?? outcomes[0];
+  if (outcome === undefined || outcomes.includes(undefined) || outcome.state === state.phase)
+    return;
+  cleanUp(context);
+  state.phase = outcome.state;
+  context.effects.push({ type: 'done', outcome });
+}
+
+/** Ends unfinished items without a signature. */
 export function fail(
   context: StepContext,
+  items: Items,
   state: Failure['state'],
   error: ErrorShape,
   silent: readonly PeerId[] = [],
 ): void {
-  cleanUp(context);
-  context.state.phase = state;
-  const culprits = culpritList(context);
-  context.effects.push({ type: 'done', outcome: { state, error, culprits, silent } });
+  const outcome = { state, error, culprits: culpritList(context), silent };
+  for (const item of items) endItem(context, item, outcome);
 }
 
-/** Fails the session if fewer than `threshold` holders can still sign. */
+/** Fails the items that fewer than `threshold` holders can still sign. */
 export function failIfTooFew(context: StepContext): void {
   const { state } = context;
+  if (state.phase !== 'running') return;
+  for (const item of unfinishedItems(state)) {
+    if (state.culprits.size + itemAt(state, item).refused.size === 0) continue;
+    const left = usableHolders(state, [item]).length;
+    if (left < state.session.start.key.threshold)
+      fail(context, [item], 'failed', tooFewError(context, item, left).toShape());
+  }
+}
+
+function tooFewError(context: StepContext, item: number, left: number): BzzzError {
+  const { state } = context;
   const { key } = state.session.start;
-  const left = usableHolders(context).length;
-  if (state.phase !== 'running' || left >= key.threshold) return;
-  const refused = [...state.refused].map(([peerId, refusal]) => ({ peerId, ...refusal }));
+  const refused = [...itemAt(state, item).refused].map(([peerId, refusal]) => ({
+    peerId,
+    ...refusal,
+  }));
   const code: ErrorCode = refused.length > 0 ? 'REFUSED_BY_POLICY' : 'SESSION_FAILED';
   const reasons = refused.flatMap(({ peerId, reason }) =>
     reason === undefined ? [] : [`${peerId}: ${reason}`],
@@ -161,48 +234,43 @@ export function failIfTooFew(context: StepContext): void {
   const [rule, ...rules] = new Set(refused.flatMap((entry) => entry.rule ?? []));
   const isMixed = rules.length > 0;
   const mixed = 'resolve the reasons above with the operators of those hosts, then try again';
-  const error = new BzzzError(
-    code,
-    `not enough holders can sign (${left} of ${key.parties.length})`,
-    {
-      why: [
-        `${key.threshold} required, ${refused.length} refused, ${state.culprits.size} violated the protocol`,
-        ...reasons,
-      ].join('; '),
-      ...(isMixed ? { hint: mixed } : refusalHint(rule, key.name)),
-      details: {
-        refused,
-        culprits: culpritList(context),
-        ...(rule === undefined || isMixed ? {} : { rule }),
-      },
+  return new BzzzError(code, `not enough holders can sign (${left} of ${key.parties.length})`, {
+    why: [
+      `${key.threshold} required, ${refused.length} refused, ${state.culprits.size} violated the protocol`,
+      ...reasons,
+    ].join('; '),
+    ...(isMixed ? { hint: mixed } : refusalHint(rule, key.name)),
+    details: {
+      refused,
+      culprits: culpritList(context),
+      ...(rule === undefined || isMixed ? {} : { rule }),
     },
-  );
-  fail(context, 'failed', error.toShape());
+  });
 }
 
-/** Ends the session at its deadline, with an error that lists the parties that did not respond. */
+/** Ends the items at the deadline, each with an error that lists the parties that did not respond. */
 export function expire(context: StepContext): void {
-  const silent = silentParties(context.state, context.deps.self);
-  const { proposal } = context.state.session.start.signed;
-  const by = context.state.supersededBy;
-  const error = new BzzzError(
-    'SESSION_EXPIRED',
-    `signing timed out after ${durationText(proposal.ttlMs)}`,
-    {
-      why:
-        by === undefined
-          ? silent.length === 0
-            ? 'no pending responses'
-            : `no response from ${silent.join(', ')}`
-          : `superseded by session ${by}`,
-      details: { silent },
-    },
-  );
-  fail(context, 'expired', error.toShape(), silent);
+  const { state, deps } = context;
+  const { proposal } = state.session.start.signed;
+  for (const item of unfinishedItems(state)) {
+    const silent = silentParties(state, deps.self, item);
+    const by = itemAt(state, item).supersession?.by;
+    const waitedFor =
+      silent.length === 0 ? 'no pending responses' : `no response from ${silent.join(', ')}`;
+    const error = new BzzzError(
+      'SESSION_EXPIRED',
+      `signing timed out after ${durationText(proposal.ttlMs)}`,
+      { why: by === undefined ? waitedFor : `superseded by session ${by}`, details: { silent } },
+    );
+    fail(context, [item], 'expired', error.toShape(), silent);
+  }
 }
 
-/** Returns the parties whose response is missing. Culprits and refusals are reported separately. */
-export function silentParties(state: SigningState, self: PeerId): readonly PeerId[] {
+/**
+ * Returns the parties whose response for an item is missing. Culprits and refusals are reported
+ * separately.
+ */
+export function silentParties(state: SigningState, self: PeerId, item: number): readonly PeerId[] {
   const { coordination, session } = state;
   const silent = new Set(state.silent);
   if (coordination === undefined) {
@@ -212,11 +280,12 @@ export function silentParties(state: SigningState, self: PeerId): readonly PeerI
     for (const [peer, index] of session.holders) {
       const member = attempt?.members.some((entry) => entry.author === peer) ?? false;
       const isMissing = attempt === undefined ? !hasResponded(session, coordination, peer) : member;
-      if (isMissing && !(attempt?.shares.has(index) ?? false)) silent.add(peer);
+      if (isMissing && !attempt?.shares.get(index)?.has(item)) silent.add(peer);
     }
   }
+  const { refused } = itemAt(state, item);
   return [...silent]
-    .filter((peer) => peer !== self && !state.culprits.has(peer) && !state.refused.has(peer))
+    .filter((peer) => peer !== self && !state.culprits.has(peer) && !refused.has(peer))
     .sort(compareText);
 }
 
@@ -231,8 +300,6 @@ function cleanUp(context: StepContext): void {
   state.readyRequests.clear();
   for (const name of [...state.timers]) clearTimer(context, name);
   state.coordination = undefined;
-  state.supersededBy = undefined;
-  state.leased = false;
   state.leasedTo = undefined;
   state.attempts.clear();
   state.earlyShares.clear();

@@ -12,8 +12,9 @@
  * @module
  */
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
+import { itemAt, listItems } from './items.ts';
 import { clearTimer, type StepContext, send, setTimer, signersOf } from './step-context.ts';
-import type { Attempt, SigningState } from './types.ts';
+import type { Attempt, Items, SigningState } from './types.ts';
 
 /**
  * Sentinel for `by` in a `superseded` message: the coordinator has abandoned its attempt and
@@ -35,14 +36,29 @@ export function grantLease(context: StepContext, coordinator: PeerId): void {
 }
 
 /**
- * Tells a coordinator if this party is busy with another session or coordinator.
- * @returns true if it is, in which case it must not send that coordinator a share.
+ * Tells a coordinator for which items this party is busy with another session.
+ * @returns the other items.
  */
-export function declineIfBusy(context: StepContext, coordinator: PeerId): boolean {
-  const { supersededBy, session } = context.state;
-  const by = supersededBy ?? (mustDecline(context, coordinator) ? session.sid : undefined);
-  if (by !== undefined) send(context, [coordinator], { kind: 'superseded', by });
-  return by !== undefined;
+export function declineSuperseded(context: StepContext, coordinator: PeerId, items: Items): Items {
+  const byWinner = Map.groupBy(items, (item) => itemAt(context.state, item).supersession?.by);
+  for (const [by, lost] of byWinner) if (by !== undefined) decline(context, coordinator, by, lost);
+  return byWinner.get(undefined) ?? [];
+}
+
+/**
+ * Tells a coordinator if this party is busy with another session or coordinator.
+ * @returns the items for which it may send that coordinator a share.
+ */
+export function declineIfBusy(context: StepContext, coordinator: PeerId, items: Items): Items {
+  const rest = declineSuperseded(context, coordinator, items);
+  if (rest.length === 0 || !mustDecline(context, coordinator)) return rest;
+  decline(context, coordinator, context.state.session.sid, rest);
+  return [];
+}
+
+function decline(context: StepContext, coordinator: PeerId, by: SessionId, items: Items): void {
+  const listed = listItems(context.state.session, items);
+  send(context, [coordinator], { kind: 'superseded', by, ...listed });
 }
 
 function mustDecline({ state, deps }: StepContext, coordinator: PeerId): boolean {

@@ -6,15 +6,16 @@
  * The host that proposed the session is the first coordinator. If it stops making progress, the
  * holders (the hosts with key shares) take over in a fixed order, each when its takeover timer
  * fires. A signer that sends a signature share grants that coordinator a short lease, during which
- * it works for no other coordinator. The session ends with a result, a signed record that contains
- * the signature.
+ * it works for no other coordinator. Each item of the session ends with a result, a signed record
+ * that contains its signature.
  * @module
  */
 
 import type { PeerId } from '../../../../base/brands.ts';
 import { assert, BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import type { KeyShare } from '../../../../threshold/types.ts';
-import { checkMessageHash, checkProposalMatchesKey } from '../../../policy/request.ts';
+import { checkItems, checkProposalMatchesKey } from '../../../policy/request.ts';
+import { AGGREGATE_TIMER_PREFIX, finishBlocked, onAggregateTimer } from './aggregate.ts';
 import type { Supersession } from './arbiter.ts';
 import { ChallengeNeeded, deferInput, recordChallenge } from './challenge.ts';
 import { onCommitRequest, sendCommitment } from './commit.ts';
@@ -32,6 +33,7 @@ import { EcdsaRounds } from './ecdsa-rounds.ts';
 import {
   abortRoundsWith,
   advanceRounds,
+  continueRounds,
   endFinishedRounds,
   onAbort,
   onReadyRequest,
@@ -42,29 +44,34 @@ import {
   repeatReady,
 } from './ecdsa-signer.ts';
 import { onBlame } from './evidence.ts';
-import { acceptResult, expire, fail, failIfTooFew, sendResult } from './finish.ts';
-import { ABANDONED, discardIfPaused, endLease, LEASE_TIMER } from './lease.ts';
-import type { Refusal } from './messages.ts';
 import {
+  acceptResults,
+  endIfFinished,
+  expire,
+  failIfTooFew,
+  reportFinished,
+  sendResults,
+} from './finish.ts';
+import { activeItems, itemAt, readItems, updateItem } from './items.ts';
+import { ABANDONED, discardIfPaused, endLease, LEASE_TIMER } from './lease.ts';
+import {
+  type MessageOf,
   openMessage,
   type Received,
-  SESSION_OVER_REFUSAL,
+  type Refusal,
   type SigningMessage,
-  shortReason,
-  shortRefusal,
-  unpackResult,
+  unpackResults,
 } from './messages.ts';
 import { rankHolders } from './rank.ts';
+import { onCancel, onRefuse, onWithdraw } from './refusals.ts';
 import { SessionNonces } from './session-nonces.ts';
 import {
-  AGGREGATE_TIMER_PREFIX,
-  finishBlocked,
-  onAggregateTimer,
   onPackage,
   onShare,
   onShareTimer,
   onSignOwn,
   SHARE_TIMER_PREFIX,
+  signAdmitted,
 } from './share.ts';
 import { NO_FAILURES } from './signer-choice.ts';
 import {
@@ -74,10 +81,10 @@ import {
   endStep,
   frostSuite,
   type StepContext,
-  send,
   setTimer,
 } from './step-context.ts';
 import type {
+  Items,
   Session,
   SigningDeps,
   SigningInput,
@@ -97,6 +104,15 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
   return {
     session,
     phase: 'ready',
+    items: session.items.map((item) => ({
+      isPending: start.pending?.includes(item) ?? false,
+      outcome: undefined,
+      result: undefined,
+      ownRefusal: undefined,
+      refused: new Map(),
+      supersession: undefined,
+    })),
+    isIdle: true,
     takeoverRank: session.rank,
     sessionNonces: new SessionNonces((nonces) => frostSuite(deps).wipeNonces(nonces)),
     ecdsaRounds: new EcdsaRounds(),
@@ -107,7 +123,6 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
     attempts: new Map(),
     packages: 0,
     earlyShares: new Map(),
-    refused: new Map(),
     culprits: new Map(),
     silent: new Set(),
     misses: new Map(),
@@ -116,13 +131,10 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
     yields: 0,
     timeouts: 0,
     wasPaused: false,
-    supersededBy: undefined,
-    leased: false,
     leasedTo: undefined,
     leasesGranted: new Set(),
     progress: new Map(),
     timers: new Set(),
-    result: undefined,
     awaitingHash: new Map(),
     hashesByPeer: new Map(),
   };
@@ -137,7 +149,9 @@ function checkStart(start: SigningStart, deps: SigningDeps): void {
   if (proposal.clusterId !== deps.clusterId) refuse('the request is for a different cluster');
   if (deps.suite.name !== key.suite) refuse('the suite does not match the key');
   checkProposalMatchesKey(proposal, key);
-  checkMessageHash(proposal, start);
+  checkItems(proposal, start.items);
+  if (start.items.length > 1 && !start.items.every(({ message }) => message instanceof Uint8Array))
+    refuse('a large message must be the only item');
   const index = key.parties.find(({ peerId }) => peerId === deps.self)?.index;
   if (share !== undefined && share.index !== index) refuse('the share belongs to another holder');
   if (index === undefined && proposal.proposer !== deps.self)
@@ -145,12 +159,28 @@ function checkStart(start: SigningStart, deps: SigningDeps): void {
 }
 
 function openSession(start: SigningStart, { self }: SigningDeps): Session {
-  const { proposer, requestId } = start.signed.proposal;
+  const {
+    sid,
+    proposal: { proposer },
+  } = start.signed;
+  const [first] = start.items;
+  assert(first !== undefined, 'a session must have an item');
+  const itemOf = new Map(start.items.map(({ requestId }, item) => [requestId, item]));
   const holders = new Map(start.key.parties.map(({ peerId, index }) => [peerId, index]));
-  const ranked = rankHolders(requestId, proposer, holders.keys());
+  const ranked = rankHolders(first.requestId, proposer, holders.keys());
   const rank = self === proposer ? 0 : ranked.indexOf(self) + 1;
   const members = [...new Set([...holders.keys(), proposer])];
-  return { sid: start.signed.sid, start, proposer, holders, members, ranked, rank };
+  return {
+    sid,
+    start,
+    proposer,
+    items: [...itemOf.values()],
+    itemOf,
+    holders,
+    members,
+    ranked,
+    rank,
+  };
 }
 
 /**
@@ -181,6 +211,8 @@ function stepOnce(state: SigningState, input: SigningInput, deps: SigningDeps): 
     discardIfPaused(context);
     handle(context, input);
     failIfTooFew(context);
+    endIfFinished(context);
+    followActiveItems(context);
     advanceCoordination(context);
     endFinishedRounds(context);
     return endStep(context);
@@ -227,13 +259,19 @@ function handle(context: StepContext, input: SigningInput): void {
       onGone(context, input.peer);
       break;
     case 'superseded':
-      onSuperseded(context, input);
+      onSuperseded(context, input.item, { by: input.by, leased: input.leased });
       break;
     case 'resumed':
-      onResumed(context);
+      onResumed(context, input.item);
+      break;
+    case 'admitted':
+      onAdmitted(context, input.items);
       break;
     case 'cancel':
-      onCancel(context, input.by, input.reason);
+      onCancel(context, input.by, input);
+      break;
+    case 'abandoned':
+      onCancel(context, context.deps.self, input);
       break;
     case 'withdraw':
       onWithdraw(context, input);
@@ -245,7 +283,7 @@ function handle(context: StepContext, input: SigningInput): void {
       onRefuse(context, input.from, input);
       break;
     case 'result':
-      onExternalResult(context, input.record);
+      onExternalResults(context, input.records);
       break;
     // Signing has no `store` effects, and `stepSigning` handles `challenge` itself.
     case 'challenge':
@@ -261,9 +299,10 @@ function onStart(context: StepContext): void {
   if (state.phase !== 'ready') return;
   state.phase = 'running';
   emit(context, 'started', { rank });
-  if (start.result !== undefined && tryStoredResult(context, start.result)) return;
+  useStoredResults(context, start.results ?? []);
+  if (state.phase !== 'running') return;
   setTimer(context, 'deadline', start.signed.proposal.ttlMs);
-  if (!leaveIfStale(context) && state.supersededBy === undefined) coordinateOrWait(context);
+  leaveIfStale(context);
 }
 
 /**
@@ -286,26 +325,42 @@ function leaveIfStale(context: StepContext): boolean {
   return true;
 }
 
-/**
- * Tries to complete the session with a locally stored result. Returns false if the result is
- * invalid.
- */
-function tryStoredResult(context: StepContext, record: Uint8Array): boolean {
+/** Completes items with results that this host has stored. An invalid one is ignored. */
+function useStoredResults(context: StepContext, records: readonly Uint8Array[]): void {
   try {
-    onExternalResult(context, record);
-    return true;
+    onExternalResults(context, records);
   } catch (error) {
     if (!isBadMessage(error)) throw error;
     context.effects.push({ type: 'ignored', from: context.deps.self, reason: error.message });
-    return false;
   }
 }
 
-/** The proposer coordinates immediately. The others start their takeover timers. */
-function coordinateOrWait(context: StepContext): void {
-  const { session, takeoverRank } = context.state;
-  if (session.rank === 0) startAttempt(context);
-  else setTimer(context, 'takeover', takeoverRank * context.deps.timing.takeoverMs);
+/**
+ * Runs after every input. Without an active item, this party stops coordinating. When it gets one,
+ * the proposer coordinates immediately, and the others start their takeover timers.
+ */
+function followActiveItems(context: StepContext): void {
+  const { state, deps } = context;
+  const isIdle = activeItems(state).length === 0;
+  if (state.phase !== 'running' || isIdle === state.isIdle) return;
+  state.isIdle = isIdle;
+  if (isIdle) {
+    state.coordination = undefined;
+    clearTimer(context, 'coordinator');
+    clearTimer(context, 'takeover');
+  } else if (state.session.rank === 0) startAttempt(context);
+  else if (!state.timers.has('stale'))
+    setTimer(context, 'takeover', state.takeoverRank * deps.timing.takeoverMs);
+}
+
+/** Lets pending items take part, also in the attempts that have already named them. */
+function onAdmitted(context: StepContext, items: Items): void {
+  const { state } = context;
+  for (const item of items) updateItem(context, item, { isPending: false });
+  for (const attempt of [...state.attempts.values()]) {
+    if (attempt.use === 'ecdsa') continueRounds(context, attempt.id);
+    else if (!state.culprits.has(attempt.slot.coordinator)) signAdmitted(context, attempt, items);
+  }
 }
 
 function onMessage(context: StepContext, from: PeerId, envelope: Uint8Array): void {
@@ -319,9 +374,9 @@ function onMessage(context: StepContext, from: PeerId, envelope: Uint8Array): vo
       `${from} sent a message before the session started on this host`,
     );
   }
-  const record = unpackResult(envelope);
-  if (record !== undefined) {
-    acceptResult(context, record);
+  const records = unpackResults(envelope);
+  if (records !== undefined) {
+    acceptResults(context, records);
     return;
   }
   const received = openMessage(state.session.sid, envelope, deps);
@@ -407,7 +462,7 @@ function onRunning(context: StepContext, received: Received): void {
       onRefuse(context, author, message);
       break;
     case 'cancel':
-      onCancel(context, author, message.reason);
+      onCancel(context, author, message);
       break;
     case 'superseded':
       if (message.by === ABANDONED) onAbandoned(context, author);
@@ -417,20 +472,20 @@ function onRunning(context: StepContext, received: Received): void {
 }
 
 /**
- * Handles a message after the session has ended. Evidence of cheating is still accepted. A
- * coordinator that missed the end is sent the result or a refusal. Without a reply, it would wait
- * until its deadline and delay any retry of the request (invariant S4).
+ * Handles a message after the session has ended. Evidence of cheating is still accepted, and a
+ * coordinator that missed the end is told of it.
  */
 function onEnded(context: StepContext, { author, message }: Received): void {
   if (message.kind === 'blame') onBlame(context, message);
-  else if (!isCoordinatorRequest(message.kind)) return;
-  else if (context.state.phase === 'completed') sendResult(context, [author]);
-  else send(context, [author], SESSION_OVER_REFUSAL);
+  else if (isCoordinatorRequest(message))
+    reportFinished(context, author, readItems(context.state.session, message));
 }
 
 /** True for the messages with which a coordinator starts a round. */
-export const isCoordinatorRequest = (kind: SigningMessage['kind']): boolean =>
-  kind === 'commitRequest' || kind === 'package' || kind === 'pooled' || kind === 'signers';
+export const isCoordinatorRequest = (
+  message: SigningMessage,
+): message is MessageOf<'commitRequest' | 'package' | 'pooled' | 'signers'> =>
+  ['commitRequest', 'package', 'pooled', 'signers'].includes(message.kind);
 
 function onTimer(context: StepContext, name: string): void {
   const { state } = context;
@@ -452,11 +507,10 @@ function onTimer(context: StepContext, name: string): void {
 /**
  * Ends the lease because it expired or its coordinator left. Then aggregates any attempt that had
  * to wait for the lease.
- * @returns true if that ended the session.
  */
-function onLeaseEnded(context: StepContext): boolean {
+function onLeaseEnded(context: StepContext): void {
   endLease(context);
-  return finishBlocked(context);
+  finishBlocked(context);
 }
 
 /** Ends the lease of a coordinator that abandoned its attempt. */
@@ -466,7 +520,7 @@ function onAbandoned(context: StepContext, coordinator: PeerId): void {
 
 function onTakeover(context: StepContext): void {
   const { state, deps } = context;
-  const idle = state.coordination === undefined && state.supersededBy === undefined;
+  const idle = state.coordination === undefined && !state.isIdle;
   // A holder without a share leaves coordination to those that can sign.
   const able = state.session.start.share !== undefined || deps.self === state.session.proposer;
   if (!idle || !able || state.culprits.has(deps.self)) return;
@@ -486,7 +540,8 @@ function onTakeover(context: StepContext): void {
 function onGone(context: StepContext, peer: PeerId): void {
   const { state, deps } = context;
   if (state.phase !== 'running') return;
-  if (state.leasedTo === peer && onLeaseEnded(context)) return;
+  if (state.leasedTo === peer) onLeaseEnded(context);
+  if (context.state.phase !== 'running') return;
   abortRoundsWith(context, peer);
   if (state.coordination !== undefined) {
     onSignerGone(context, peer);
@@ -498,70 +553,24 @@ function onGone(context: StepContext, peer: PeerId): void {
 }
 
 /**
- * Yields to another session of the same request: stops coordinating and declines other
- * coordinators. Nonces that were already committed to stay unused.
+ * Makes an item yield to another session of the same request: this party stops coordinating it, and
+ * declines it to other coordinators.
  */
-function onSuperseded(context: StepContext, { by, leased }: Supersession): void {
-  const { state } = context;
-  if (state.phase !== 'ready' && state.phase !== 'running') return;
-  state.leased = leased;
-  if (!leased && finishBlocked(context)) return;
-  if (state.supersededBy === by) return;
-  state.supersededBy = by;
-  state.coordination = undefined;
-  clearTimer(context, 'coordinator');
-  clearTimer(context, 'takeover');
-  emit(context, 'superseded', { by });
+function onSuperseded(context: StepContext, item: number, supersession: Supersession): void {
+  const { outcome, supersession: before } = itemAt(context.state, item);
+  if (outcome !== undefined) return;
+  updateItem(context, item, { supersession });
+  if (!supersession.leased) finishBlocked(context);
+  if (itemAt(context.state, item).outcome === undefined && before?.by !== supersession.by)
+    emit(context, 'superseded', { by: supersession.by, item });
 }
 
-/** Resumes after the session that this one yielded to has ended without a result. */
-function onResumed(context: StepContext): void {
-  const { state } = context;
-  if (state.supersededBy === undefined) return;
-  state.supersededBy = undefined;
-  state.leased = false;
-  emit(context, 'resumed');
-  if (state.phase === 'running' && !finishBlocked(context)) coordinateOrWait(context);
-}
-
-/**
- * Only the proposer can cancel the session. A local cancellation on another node withdraws that
- * node.
- */
-function onCancel(context: StepContext, by: PeerId, reason: string): void {
-  const { state, deps } = context;
-  const { proposer, members, sid } = state.session;
-  if (state.phase !== 'running') return;
-  if (by === deps.self && by !== proposer) {
-    onWithdraw(context, { code: 'CANCELLED' });
-    return;
-  }
-  if (by !== proposer) {
-    throw new BzzzError('BAD_MESSAGE', `${by} cannot cancel a session that another host started`);
-  }
-  if (by === deps.self) send(context, members, { kind: 'cancel', reason: shortReason(reason) });
-  const error = new BzzzError('CANCELLED', `session ${sid} was canceled by the requester`, {
-    why: shortReason(reason),
-  });
-  fail(context, 'cancelled', error.toShape());
-}
-
-/** Leaves the session and broadcasts the refusal. */
-function onWithdraw(context: StepContext, refusal: Refusal): void {
-  const { state, deps } = context;
-  const { proposer, members, sid } = state.session;
-  if (state.phase !== 'running' && state.phase !== 'ready') return;
-  const { code, rule, reason } = shortRefusal(refusal);
-  if (deps.self === proposer) {
-    onCancel(context, proposer, `withdrawn: ${reason ?? code}`);
-    return;
-  }
-  send(context, members, { kind: 'refuse', ...shortRefusal(refusal) });
-  const error = new BzzzError(code, `this host withdrew from session ${sid}`, {
-    ...(reason === undefined ? {} : { why: reason }),
-    ...(rule === undefined ? {} : { details: { rule } }),
-  });
-  fail(context, 'failed', error.toShape());
+/** Resumes an item after the session that it yielded to has ended without a result. */
+function onResumed(context: StepContext, item: number): void {
+  if (itemAt(context.state, item).supersession === undefined) return;
+  updateItem(context, item, { supersession: undefined });
+  emit(context, 'resumed', { item });
+  finishBlocked(context);
 }
 
 /**
@@ -574,31 +583,15 @@ function onShareRestored(context: StepContext, share: KeyShare): void {
   if ((phase !== 'ready' && phase !== 'running') || session.start.share !== undefined) return;
   assert(session.holders.get(deps.self) === share.index, 'share must belong to this host');
   state.session = { ...session, start: { ...session.start, share } };
-  if (phase !== 'running' || state.supersededBy !== undefined) return;
+  if (phase !== 'running' || state.isIdle) return;
   clearTimer(context, 'coordinator');
   startAttempt(context);
 }
 
-function onRefuse(context: StepContext, from: PeerId, refusal: Refusal): void {
-  const { state, deps } = context;
-  if (!state.session.holders.has(from) || from === deps.self) {
-    throw new BzzzError(
-      'BAD_MESSAGE',
-      `unexpected refusal from ${from}, which was not asked to sign`,
-    );
-  }
-  if (state.phase !== 'running' || state.refused.has(from)) return;
-  state.refused.set(from, shortRefusal(refusal));
-  emit(context, 'refused', { peerId: from, ...shortRefusal(refusal) });
-}
-
 /**
- * Accepts a result from another session or from storage, and forwards it to the proposer, which may
- * have no other way to get it.
+ * Accepts results from other sessions or from storage, and forwards them to the proposer, which may
+ * have no other way to get them.
  */
-function onExternalResult(context: StepContext, record: Uint8Array): void {
-  const { state } = context;
-  const before = state.result;
-  acceptResult(context, record);
-  if (state.result !== before) sendResult(context, [state.session.proposer]);
+function onExternalResults(context: StepContext, records: readonly Uint8Array[]): void {
+  sendResults(context, [context.state.session.proposer], acceptResults(context, records));
 }

@@ -1,5 +1,5 @@
 /**
- * Validation of signing packages. A signing package is the list of nonce commitments that a
+ * Validation of signing packages. A signing package has a list of nonce commitments for each item, which a
  * coordinator sends to its chosen signers (RFC 9591 §5.2). Each commitment is either signed by its
  * holder (a host with a key share) for this attempt, or was sent in advance (preprocessed). Any
  * receiver can check a package, and an invalid package is evidence against the coordinator that
@@ -9,17 +9,27 @@
 
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
 import { fromHex, taggedHashHex } from '../../../../base/bytes.ts';
-import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
-import { type MessageOf, openKind, type PackageMessage, type Received } from './messages.ts';
+import { assert, BzzzError, isBadMessage } from '../../../../base/errors.ts';
+import type { NonceCommitment } from '../../../../threshold/types.ts';
+import { byItem, joinParts, partOf, readItems } from './items.ts';
+import {
+  type MessageOf,
+  nestedBytes,
+  openKind,
+  type PackageMessage,
+  type Received,
+} from './messages.ts';
 import type { Slot } from './session-nonces.ts';
 import { compareSlots } from './session-nonces.ts';
 import { frostSuite } from './step-context.ts';
-import type { Commitment, FrostAttempt, Session, SignedCommitment, SigningDeps } from './types.ts';
-
-/** The attempt that a valid package describes, or the reason why the package is invalid. */
-export type ParsedPackage =
-  | { readonly ok: true; readonly attempt: FrostAttempt }
-  | { readonly ok: false; readonly reason: string };
+import type {
+  Commitment,
+  FrostAttempt,
+  Items,
+  Session,
+  SignedCommitment,
+  SigningDeps,
+} from './types.ts';
 
 /**
  * Returns the slot of a coordinator's message. A slot identifies a signing attempt by the
@@ -49,22 +59,29 @@ export function attemptIdBytes(id: string): Uint8Array {
 export const packageId = ({ author, message, payload }: Received<PackageMessage>): string =>
   attemptId(message.sid, author, payload);
 
+type Points = Pick<NonceCommitment, 'hiding' | 'binding'>;
+
+export const joinPoints = (commitments: readonly Points[]): Points => ({
+  hiding: joinParts(commitments.map(({ hiding }) => hiding)),
+  binding: joinParts(commitments.map(({ binding }) => binding)),
+});
+
+const splitPoints = ({ hiding, binding }: Points, index: number, items: Items) =>
+  new Map(
+    items.map((item, i): [number, NonceCommitment] => [
+      item,
+      { index, hiding: partOf(hiding, i, items.length), binding: partOf(binding, i, items.length) },
+    ]),
+  );
+
 /**
- * Parses a holder's signed commitment. An invalid point is returned as `pointError`, because it is
- * the only error that is provably the holder's fault.
- * @throws BAD_MESSAGE for other errors, which the party that relayed the commitment may have
- * caused.
+ * Parses a holder's signed commitments, without validating their points.
+ * @throws BAD_MESSAGE, which the party that relayed the commitments may have caused.
  */
 export function readCommitment(
   session: Session,
-  deps: SigningDeps,
-  received: Received<MessageOf<'commitment'>>,
-): {
-  readonly slot: Slot;
-  readonly commitment: SignedCommitment;
-  readonly pointError: BzzzError | undefined;
-} {
-  const { author, message, envelope } = received;
+  { author, message, envelope }: Received<MessageOf<'commitment'>>,
+): { readonly slot: Slot; readonly commitment: SignedCommitment } {
   const index = session.holders.get(author);
   if (index === undefined) {
     throw new BzzzError(
@@ -72,68 +89,92 @@ export function readCommitment(
       `${author} sent a commitment but is not a holder of the key`,
     );
   }
-  const { driver: coordinator, boot, counter, holderBoot, hiding, binding } = message;
-  const commitment: SignedCommitment = {
-    author,
-    index,
-    holderBoot,
-    hiding,
-    binding,
-    envelope,
-  };
+  const { driver: coordinator, boot, counter, holderBoot } = message;
+  const points = splitPoints(message, index, readItems(session, message));
+  if (envelope.length > nestedBytes(points.size))
+    throw new BzzzError('BAD_MESSAGE', `${author} sent a commitment that fits into no package`);
   return {
     slot: { coordinator, boot, counter },
-    commitment,
-    pointError: checkPoints(deps, commitment),
+    commitment: { author, index, holderBoot, points, envelope },
   };
 }
 
+/** Whether all points are valid. An invalid one is provably the fault of whoever signed it. */
+export function hasValidPoints(deps: SigningDeps, { points }: Commitment): boolean {
+  try {
+    for (const commitment of points.values()) frostSuite(deps).checkCommitment(commitment);
+    return true;
+  } catch (error) {
+    if (isBadMessage(error)) return false;
+    throw error;
+  }
+}
+
+/** Returns the commitment list of each item. Every member must have a commitment for it. */
+export const listsOf = (members: readonly Commitment[], items: Items): FrostAttempt['lists'] =>
+  new Map(items.map((item) => [item, members.flatMap(({ points }) => points.get(item) ?? [])]));
+
+export function listOf({ lists }: FrostAttempt, item: number): readonly NonceCommitment[] {
+  const list = lists.get(item);
+  assert(list !== undefined, 'the item must be in the attempt');
+  return list;
+}
+
 /**
- * Validates a package. It must have exactly `threshold` commitments from holders, in strictly
- * ascending index order, each either signed for this slot or preprocessed. All parties reach the
- * same result.
+ * Parses a package. For each of its items, it must have exactly `threshold` commitments from holders,
+ * in strictly ascending index order, each either signed for this slot or preprocessed. All parties
+ * reach the same result. The points are not validated here, because signing does that anyway.
  *
  * Only the holder named in a preprocessed commitment can tell whether it is genuine. A coordinator
  * that forges a commitment only breaks its own attempt: the binding factors cover the whole list,
  * and that holder will not send a share.
+ * @returns undefined if the package is malformed.
  */
 export function readPackage(
   session: Session,
   deps: SigningDeps,
   received: Received<PackageMessage>,
-): ParsedPackage {
-  const { message } = received;
-  const { threshold } = session.start.key;
+): FrostAttempt | undefined {
+  const { message, envelope } = received;
   const count = message.kind === 'pooled' ? message.pairs.length : message.commitments.length;
-  if (count !== threshold) {
-    return { ok: false, reason: `expected ${threshold} commitments, got ${count}` };
-  }
+  if (count !== session.start.key.threshold) return undefined;
   const slot = slotOf(received);
-  let members: readonly Commitment[];
   try {
-    members =
+    const items = readItems(session, message);
+    const members =
       message.kind === 'pooled'
-        ? message.pairs.map((pair) => readPair(session, deps, pair))
-        : message.commitments.map((envelope) => readMember(session, deps, slot, envelope));
+        ? message.pairs.map((pair) => readPair(session, items, pair))
+        : message.commitments.map((signed) => readMember(session, deps, slot, signed));
+    const isValid = ({ index, points }: Commitment, i: number): boolean =>
+      index > (members[i - 1]?.index ?? 0) && items.every((item) => points.has(item));
+    if (!members.every(isValid)) return undefined;
+    const [id, lists] = [packageId(received), listsOf(members, items)];
+    const empty = { shares: new Map(), failed: false };
+    return { use: 'frost', id, slot, envelope, items, members, lists, ...empty };
   } catch (error) {
-    if (!isBadMessage(error)) throw error;
-    return { ok: false, reason: error.message };
+    if (isBadMessage(error)) return undefined;
+    throw error;
   }
-  if (members.some(({ index }, i) => index <= (members[i - 1]?.index ?? 0))) {
-    return { ok: false, reason: 'signers must be sorted and unique' };
-  }
-  const id = packageId(received);
-  const { envelope } = received;
-  return {
-    ok: true,
-    attempt: { use: 'frost', id, slot, envelope, members, shares: new Map(), failed: false },
-  };
 }
 
-function readMember(session: Session, deps: SigningDeps, slot: Slot, envelope: Uint8Array) {
+/** Like {@link readPackage}, but also validates the points. */
+export function readValidPackage(
+  session: Session,
+  deps: SigningDeps,
+  received: Received<PackageMessage>,
+): FrostAttempt | undefined {
+  const attempt = readPackage(session, deps, received);
+  return attempt?.members.every((member) => hasValidPoints(deps, member)) ? attempt : undefined;
+}
+
+function readMember(
+  session: Session,
+  deps: SigningDeps,
+  slot: Slot,
+  envelope: Uint8Array,
+): Commitment {
   const received = openKind('commitment', session.sid, envelope, deps);
-  const read = readCommitment(session, deps, received);
-  if (read.pointError !== undefined) throw read.pointError;
+  const read = readCommitment(session, received);
   if (read.slot.coordinator !== slot.coordinator || compareSlots(read.slot, slot) !== 0) {
     throw new BzzzError(
       'BAD_MESSAGE',
@@ -145,24 +186,13 @@ function readMember(session: Session, deps: SigningDeps, slot: Slot, envelope: U
 
 function readPair(
   session: Session,
-  deps: SigningDeps,
-  { holder, boot, seq, hiding, binding }: MessageOf<'pooled'>['pairs'][number],
+  items: Items,
+  pair: MessageOf<'pooled'>['pairs'][number],
 ): Commitment {
-  const index = session.holders.get(holder);
-  if (index === undefined) {
-    throw new BzzzError('BAD_MESSAGE', `signer ${holder} is not a holder of the key`);
-  }
-  const commitment = { author: holder, index, holderBoot: boot, seq, hiding, binding };
-  frostSuite(deps).checkCommitment(commitment);
-  return commitment;
-}
-
-function checkPoints(deps: SigningDeps, commitment: Commitment): BzzzError | undefined {
-  try {
-    frostSuite(deps).checkCommitment(commitment);
-    return undefined;
-  } catch (error) {
-    if (isBadMessage(error)) return error;
-    throw error;
-  }
+  const { holder: author, boot: holderBoot, seq, next = [] } = pair;
+  const index = session.holders.get(author);
+  if (index === undefined || next.length + 1 !== items.length)
+    throw new BzzzError('BAD_MESSAGE', `invalid commitments of ${author}`);
+  const seqs = byItem(items, [seq, ...next]);
+  return { author, index, holderBoot, points: splitPoints(pair, index, items), seqs };
 }

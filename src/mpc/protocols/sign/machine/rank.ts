@@ -1,7 +1,7 @@
 /**
  * The order in which hosts take over as coordinator of a signing session. The host that proposed
  * the session comes first. The holders of the key's shares follow, ordered by rendezvous hashing on
- * the request id. Every host computes the same order, and the order varies by request, so no host
+ * the first item's request id. Every host computes the same order, and the order varies by request, so no host
  * is always second.
  * @module
  */

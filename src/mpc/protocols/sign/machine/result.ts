@@ -117,6 +117,13 @@ export function resultRecord(
 export const signResult = (record: ResultRecord, signer: Signer): Uint8Array =>
   signer.seal(resultDomain(record.clusterId), encode(record));
 
+/** Like {@link signResult}, for a signature that this holder has verified. */
+export function ownResult(record: ResultRecord, signer: Signer): VerifiedResult {
+  const envelope = signResult(record, signer);
+  const cid = contentCidBytes(envelope);
+  return { author: signer.peerId, record, envelope, cid, verified: true };
+}
+
 /**
  * Decodes a result and checks its size, schema, envelope signature and request id.
  * @throws BAD_MESSAGE.
@@ -224,11 +231,11 @@ function verifySignature(opened: OpenedResult, context: ResultContext): Verified
     refuse(opened, 'the signature is for a different message');
   if (record.requestId !== context.requestId)
     refuse(opened, 'the signature is for a different hash or path');
-  if (!isValid(record.signature, context)) refuse(opened, 'verification failed');
+  if (!isValidSignature(record.signature, context)) refuse(opened, 'verification failed');
   return { ...opened, verified: true };
 }
 
-function isValid(
+export function isValidSignature(
   signature: Uint8Array,
   { derived, message, ecdsa, suite }: ResultContext,
 ): boolean {

@@ -1,8 +1,6 @@
 /**
- * FROST round two and aggregation (RFC 9591 §5.2 and §5.3). A signer creates its signature share,
- * collects the other shares and aggregates them. A nonce pair is never used for two shares. The
- * host that aggregates signs a result record with the signature, and only a holder (a host with a
- * key share) may do so.
+ * FROST round two (RFC 9591 §5.2). A signer creates one signature share for each item, and collects
+ * the other signers' shares. A nonce pair is never used for two shares.
  *
  * A share is first sent only to the coordinator. If no result arrives within `exchangeMs`, the
  * share is also sent to the other signers, so that any of them can finish. Broadcasting at once
@@ -12,27 +10,41 @@
  * Sending a share grants the coordinator a short lease, during which the signer works for no other
  * coordinator. This avoids two different signatures for one request.
  *
- * Everything from {@link submitShare} onward also handles the fragments of an ECDSA attempt.
+ * Everything from {@link submitShares} onward also handles the fragments of an ECDSA attempt.
  * @module
  */
 
 import type { PeerId } from '../../../../base/brands.ts';
 import { equalBytes, toHex } from '../../../../base/bytes.ts';
-import { BzzzError } from '../../../../base/errors.ts';
-import { Abort } from '../../../../threshold/dkls/abort.ts';
-import type { NonceCommitment } from '../../../../threshold/types.ts';
+import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import type { TakenPair } from '../nonces/types.ts';
+import { aggregateTimer, onSharesAdded } from './aggregate.ts';
 import { requireChallenge } from './challenge.ts';
 import { noteProgress } from './commit.ts';
-import { combineFragments } from './ecdsa-attempt.ts';
-import { failAttempt } from './ecdsa-coordinator.ts';
 import { accuse } from './evidence.ts';
-import { releaseSignature } from './finish.ts';
+import { reportFinished } from './finish.ts';
+import {
+  activeItems,
+  itemAt,
+  joinParts,
+  listItems,
+  partOf,
+  readItems,
+  requestOf,
+  unfinishedItems,
+} from './items.ts';
 import { declineIfBusy, grantLease, isLeasedElsewhere, yieldToCoordinator } from './lease.ts';
 import type { MessageOf, PackageMessage, Received } from './messages.ts';
-import { attemptIdBytes, packageId, readPackage, slotOf } from './package.ts';
-import type { Slot } from './session-nonces.ts';
-import { compareSlots } from './session-nonces.ts';
+import {
+  attemptIdBytes,
+  hasValidPoints,
+  listOf,
+  packageId,
+  readPackage,
+  readValidPackage,
+  slotOf,
+} from './package.ts';
+import { compareSlots, type Pairs } from './session-nonces.ts';
 import {
   canSign,
   clearTimer,
@@ -44,57 +56,83 @@ import {
   setTimer,
   signersOf,
 } from './step-context.ts';
-import type { Attempt, EcdsaAttempt, FrostAttempt, SignedShare } from './types.ts';
+import type { Attempt, FrostAttempt, Items, SignedShare } from './types.ts';
 
-/** Maximum number of shares buffered per party for packages that have not arrived yet. */
+/** Maximum number of messages with shares buffered per party for packages that have not arrived. */
 const EARLY_SHARES = 4;
 const ATTEMPTS_PER_COORDINATOR = 2;
 
+/** Signature shares or fragments, by item. */
+type Shares = ReadonlyMap<number, Uint8Array>;
+
 /**
- * Handles a signing package. The nonce pair is removed from its store before the package is
- * validated, so it yields at most one share whatever the package contains (invariants N1 and N2 in
- * src/INVARIANTS.md).
+ * Handles a signing package. The nonce pairs that it names are removed from their store before they
+ * are compared with it, so each yields at most one share whatever the package contains (invariants
+ * N1 and N2 in src/INVARIANTS.md). The pairs of items that this host does not sign are wiped.
  *
  * A preprocessed pair, whose commitment was sent in advance, can be missing through no fault of the
  * coordinator: after a restart, after eviction from the nonce store, or if the holder reused a
  * sequence number. The coordinator then gets a `spent` reply and continues without this signer.
- * @throws BAD_MESSAGE if there is no unused nonce pair for the package, or the package lacks our
- * commitment.
+ * @throws BAD_MESSAGE if there are no unused nonce pairs for the package, or the package lacks our
+ * commitments.
  */
 export function onPackage(context: StepContext, received: Received<PackageMessage>): void {
   const { state, deps } = context;
+  const { session, sessionNonces } = state;
   const slot = slotOf(received);
-  if (declineIfBusy(context, slot.coordinator)) return;
-  const { start } = state.session;
-  if (!(start.message instanceof Uint8Array)) {
-    const early = readPackage(state.session, deps, received);
-    if (early.ok) requireChallenge(start, frostSuite(deps), early.attempt.members);
-  }
-  const entry = takeNonces(context, slot, received);
+  const request = requestOf(session, 0);
+  const isLarge = !(request.message instanceof Uint8Array);
+  const attempt = (isLarge ? readValidPackage : readPackage)(session, deps, received);
+  const unfinished = reportFinished(context, slot.coordinator, attempt?.items ?? session.items);
+  const wanted = declineIfBusy(context, slot.coordinator, unfinished);
+  if (wanted.length > 0 && attempt && isLarge)
+    requireChallenge(request, frostSuite(deps), listOf(attempt, 0));
+  const pairs = new Map(takeNonces(context, received));
+  using _unused = { [Symbol.dispose]: () => sessionNonces.discard(pairs) };
+  if (wanted.length === 0) return;
   const known = [...state.attempts.values()].find(
-    (item) => item.slot.coordinator === slot.coordinator && compareSlots(item.slot, slot) === 0,
+    (other) => other.slot.coordinator === slot.coordinator && compareSlots(other.slot, slot) === 0,
   );
   if (known !== undefined) {
-    if (entry !== undefined) frostSuite(deps).wipeNonces(entry.nonces);
     if (known.id === packageId(received)) throw badMessage('duplicate signing package');
     accuse(context, { fault: 'twoPackages', first: known.envelope, second: received.envelope });
     return;
   }
-  const parsed = readPackage(state.session, deps, received);
-  if (!parsed.ok) {
-    if (entry !== undefined) frostSuite(deps).wipeNonces(entry.nonces);
+  if (attempt === undefined) {
     accuse(context, { fault: 'badPackage', package: received.envelope });
     return;
   }
-  if (entry === undefined) {
+  if (!attempt.items.every((item) => pairs.has(item))) {
     onMissingNonces(context, received);
     return;
   }
+  const shares = createShares(context, attempt, pairs, activeItems(state, wanted));
+  if (shares === undefined) return;
+  const isPending = ([item]: [number, TakenPair]): boolean =>
+    wanted.includes(item) && itemAt(state, item).isPending;
+  const reserved = new Map([...pairs].filter(isPending));
+  for (const item of reserved.keys()) pairs.delete(item);
+  sessionNonces.reserve(slot, attempt.id, reserved);
   yieldToCoordinator(context, slot.coordinator);
-  adoptAttempt(context, parsed.attempt);
-  state.takeoverRank = rankAmongSigners(state.session.ranked, parsed.attempt, deps.self);
+  adoptAttempt(context, attempt);
+  state.takeoverRank = rankAmongSigners(session.ranked, attempt, deps.self);
   noteProgress(context, slot, 'package');
-  signShare(context, parsed.attempt, entry);
+  submitShares(context, attempt, shares);
+}
+
+/** Signs items that were pending when another coordinator's package named them. */
+export function signAdmitted(context: StepContext, attempt: FrostAttempt, items: Items): void {
+  const { state } = context;
+  const { slot, id } = attempt;
+  const pairs = state.sessionNonces.takeReserved(slot, id, items);
+  using _unused = { [Symbol.dispose]: () => state.sessionNonces.discard(pairs) };
+  const unfinished = reportFinished(context, slot.coordinator, [...pairs.keys()]);
+  const wanted = declineIfBusy(context, slot.coordinator, unfinished);
+  if (wanted.length === 0 || attempt.failed || !canSign(context)) return;
+  const shares = createShares(context, attempt, pairs, wanted);
+  if (shares === undefined) return;
+  yieldToCoordinator(context, slot.coordinator);
+  submitShares(context, attempt, shares);
 }
 
 /**
@@ -113,18 +151,32 @@ export function rankAmongSigners(
 }
 
 /**
- * Removes and returns our nonce pair for a package, from the session's nonces or the preprocessed
- * ones.
+ * Removes and returns our nonce pairs for a package, from the session's nonces or the preprocessed
+ * ones. The package need not be valid.
  */
-function takeNonces(
-  { state, deps }: StepContext,
-  slot: Slot,
-  { message }: Received<PackageMessage>,
-): TakenPair | undefined {
-  if (message.kind === 'package') return state.sessionNonces.take(slot);
+function takeNonces(context: StepContext, received: Received<PackageMessage>): Pairs | undefined {
+  const { state, deps } = context;
+  const { author, message } = received;
+  if (message.kind === 'package') return state.sessionNonces.take(slotOf(received));
   const own = message.pairs.find(({ holder }) => holder === deps.self);
-  const isFromThisRun = own !== undefined && own.boot === state.session.start.boot;
-  return isFromThisRun ? deps.nonces?.take(slot.coordinator, own.seq) : undefined;
+  if (own?.boot !== state.session.start.boot) return undefined;
+  const seqs = [own.seq, ...(own.next ?? [])];
+  const items = message.items ?? state.session.items;
+  return takePooled(context, author, new Map(seqs.map((seq, i) => [items[i] ?? -1 - i, seq])));
+}
+
+/** @param seqs the sequence number for each item. A pair that is named twice is missing the second time. */
+function takePooled(
+  { deps }: StepContext,
+  coordinator: PeerId,
+  seqs: ReadonlyMap<number, number>,
+): Pairs {
+  const pairs = new Map<number, TakenPair>();
+  for (const [item, seq] of seqs) {
+    const pair = deps.nonces?.take(coordinator, seq);
+    if (pair !== undefined) pairs.set(item, pair);
+  }
+  return pairs;
 }
 
 /** Handles a package whose nonce pair was already used or was lost. */
@@ -140,101 +192,129 @@ function onMissingNonces(
   send(context, [author], { kind: 'spent', boot, counter });
 }
 
-/** Creates this party's share for an attempt that it coordinates. */
+/** Creates this party's shares for an attempt that it coordinates. */
 export function onSignOwn(context: StepContext, id: string): void {
   const { state, deps } = context;
   const attempt = state.attempts.get(id);
   if (attempt?.use !== 'frost' || !canSign(context)) return;
-  requireChallenge(state.session.start, frostSuite(deps), attempt.members);
-  const seq = attempt.members.find(({ author }) => author === deps.self)?.seq;
-  if (seq === undefined) {
-    const entry = state.sessionNonces.take(attempt.slot);
-    if (entry !== undefined) signShare(context, attempt, entry);
-    return;
-  }
-  const pair = deps.nonces?.take(deps.self, seq);
-  if (pair !== undefined) signShare(context, attempt, pair);
+  const active = activeItems(state, attempt.items);
+  for (const item of active)
+    requireChallenge(requestOf(state.session, item), frostSuite(deps), listOf(attempt, item));
+  const seqs = attempt.members.find(({ author }) => author === deps.self)?.seqs;
+  const pairs = seqs
+    ? takePooled(context, deps.self, seqs)
+    : state.sessionNonces.take(attempt.slot);
+  using _unused = { [Symbol.dispose]: () => state.sessionNonces.discard(pairs) };
+  if (pairs === undefined) return;
+  const items = active.filter((item) => pairs.has(item));
+  const shares = createShares(context, attempt, pairs, items);
+  if (shares !== undefined) submitShares(context, attempt, shares);
 }
 
-function signShare(context: StepContext, attempt: FrostAttempt, entry: TakenPair): void {
-  const { state, deps } = context;
-  const { derived, share, message } = state.session.start;
-  const own = attempt.members.find(({ author }) => author === deps.self);
-  const exact = own !== undefined && isSame(own, entry.commitment);
-  if (!exact || share === undefined || !canSign(context)) {
-    frostSuite(deps).wipeNonces(entry.nonces);
-    throw badMessage("the signing package does not contain this host's commitment");
-  }
-  const child = frostSuite(deps).deriveShare(share, derived);
-  using _secret = child.signingShare;
-  const key = frostKey(state.session, deps);
-  const bytes = frostSuite(deps).sign(key, child, entry.nonces, attempt.members, message);
-  submitShare(context, attempt, own.index, bytes);
-}
-
-/** Records this party's share, and sends it unless this party is the coordinator. */
-export function submitShare(
+/**
+ * Signs each item with its own nonce pair, commitment list, message and derived key.
+ * @param items they must be active.
+ * @returns undefined if the package has an invalid point. Its coordinator is then accused.
+ * @throws BAD_MESSAGE if the package does not have the commitments of `pairs`.
+ */
+function createShares(
   context: StepContext,
-  attempt: Attempt,
-  index: number,
-  bytes: Uint8Array,
-): void {
+  attempt: FrostAttempt,
+  pairs: Pairs,
+  items: Items,
+): Shares | undefined {
+  const { state, deps } = context;
+  const { share } = state.session.start;
+  const suite = frostSuite(deps);
+  const own = attempt.members.find(({ author }) => author === deps.self)?.points;
+  const isExact = ([item, { commitment }]: [number, TakenPair]): boolean => {
+    const listed = own?.get(item);
+    return (
+      listed !== undefined &&
+      equalBytes(listed.hiding, commitment.hiding) &&
+      equalBytes(listed.binding, commitment.binding)
+    );
+  };
+  try {
+    if (share === undefined || !canSign(context) || ![...pairs].every(isExact))
+      throw badMessage("the signing package does not contain this host's commitment");
+    const shares = new Map<number, Uint8Array>();
+    for (const [item, { nonces }] of pairs) {
+      if (!items.includes(item)) continue;
+      const request = requestOf(state.session, item);
+      const child = suite.deriveShare(share, request.derived);
+      using _secret = child.signingShare;
+      const [key, list] = [frostKey(request, deps), listOf(attempt, item)];
+      shares.set(item, suite.sign(key, child, nonces, list, request.message));
+    }
+    return shares;
+  } catch (error) {
+    const isValid = (): boolean => attempt.members.every((one) => hasValidPoints(deps, one));
+    if (!isBadMessage(error) || isValid()) throw error;
+    accuse(context, { fault: 'badPackage', package: attempt.envelope });
+    return undefined;
+  }
+}
+
+/** Records this party's shares, and sends them unless this party is the coordinator. */
+export function submitShares(context: StepContext, attempt: Attempt, shares: Shares): void {
   const { state, deps } = context;
   const { coordinator } = attempt.slot;
+  if (shares.size === 0) return;
   // Grant the lease before sending. If the coordinator is a holder, it can sign the result record,
-  // so at first only the coordinator needs the share.
+  // so at first only the coordinator needs the shares.
   if (coordinator !== deps.self) grantLease(context, coordinator);
+  // The shell audits the contribution before it leaves this host.
+  emit(context, 'share', { attempt: attempt.id, items: [...shares.keys()] });
   const coordinatorIsHolder = state.session.holders.has(coordinator);
   if (!coordinatorIsHolder)
-    releaseShare(context, attempt, [...signersOf(attempt), coordinator], bytes);
-  else if (coordinator !== deps.self) releaseShare(context, attempt, [coordinator], bytes);
+    releaseShares(context, attempt, [...signersOf(attempt), coordinator], shares);
+  else if (coordinator !== deps.self) releaseShares(context, attempt, [coordinator], shares);
   if (coordinatorIsHolder) setTimer(context, shareTimer(attempt.id), deps.timing.exchangeMs);
-  emit(context, 'share', { attempt: attempt.id });
-  addShare(context, attempt.id, index, { share: bytes });
+  const own = new Map([...shares].map(([item, share]) => [item, { share }]));
+  addShares(context, attempt.id, deps.self, own);
 }
 
 /**
- * Sends a share. The `released` effect reports the lease to the arbiter, which chooses between
+ * Sends shares. The `released` effect reports the lease to the arbiter, which chooses between
  * several sessions of one request.
  */
-function releaseShare(
+function releaseShares(
   context: StepContext,
-  { use, id, slot }: Attempt,
+  { use, id, slot: { coordinator } }: Attempt,
   to: readonly PeerId[],
-  share: Uint8Array,
+  shares: Shares,
 ): void {
-  const { leaseMs } = context.deps.timing;
-  context.effects.push({ type: 'released', coordinator: slot.coordinator, leaseMs });
-  const kind = use === 'frost' ? 'share' : 'fragment';
-  send(context, to, { kind, attempt: attemptIdBytes(id), share });
+  const { state, deps } = context;
+  const items = state.session.items.filter((item) => shares.has(item));
+  context.effects.push({ type: 'released', items, coordinator, leaseMs: deps.timing.leaseMs });
+  const fields = { attempt: attemptIdBytes(id), ...listItems(state.session, items) };
+  const share = joinParts(items.flatMap((item) => shares.get(item) ?? []));
+  send(context, to, { kind: use === 'frost' ? 'share' : 'fragment', ...fields, share });
 }
 
 /**
- * Sends our share to the other signers, because no result has arrived since we signed. A
- * coordinator has not sent its own share before this point. It keeps that share unsent if it has
+ * Sends our shares to the other signers, for the items that have no result since we signed. A
+ * coordinator has not sent its own shares before this point. It keeps a share unsent if it has
  * yielded to another session or coordinator.
  */
 export function onShareTimer(context: StepContext, id: string): void {
   const { state, deps } = context;
   const attempt = state.attempts.get(id);
-  const own = attempt?.members.find(({ author }) => author === deps.self);
-  const signed = attempt?.shares.get(own?.index ?? 0);
-  if (attempt === undefined || attempt.failed || signed === undefined) return;
+  const own = attempt?.shares.get(state.session.holders.get(deps.self) ?? 0);
+  if (attempt === undefined || attempt.failed || own === undefined) return;
   const { coordinator } = attempt.slot;
-  const hasYielded = state.supersededBy !== undefined || isLeasedElsewhere(context, attempt);
-  if (coordinator === deps.self) {
-    if (hasYielded) return;
-    grantLease(context, coordinator);
-  }
+  const isCoordinator = coordinator === deps.self;
+  const items = (isCoordinator ? activeItems : unfinishedItems)(state, [...own.keys()]);
+  if (items.length === 0 || (isCoordinator && isLeasedElsewhere(context, attempt))) return;
+  if (isCoordinator) grantLease(context, coordinator);
   const others = signersOf(attempt).filter((peer) => peer !== coordinator);
-  releaseShare(context, attempt, others, signed.share);
+  const due = [...own].filter(([item]) => items.includes(item));
+  releaseShares(context, attempt, others, new Map(due.map(([item, { share }]) => [item, share])));
 }
 
-const isSame = (a: NonceCommitment, b: NonceCommitment): boolean =>
-  equalBytes(a.hiding, b.hiding) && equalBytes(a.binding, b.binding);
-
 /**
- * Records a share, or buffers it until its package arrives.
+ * Records shares, or buffers them until their package arrives.
  * @throws BAD_MESSAGE.
  */
 export function onShare(
@@ -247,17 +327,21 @@ export function onShare(
     throw badMessage(`${author} sent a signature share but is not a holder of the key`);
   }
   const id = toHex(message.attempt);
-  const signed = { share: message.share, envelope };
+  const shares = new Map(
+    readItems(state.session, message).map((item, i, { length }) => [
+      item,
+      { share: partOf(message.share, i, length), envelope },
+    ]),
+  );
   const attempt = state.attempts.get(id);
   if (attempt === undefined) {
     const early = state.earlyShares.get(author) ?? [];
-    state.earlyShares.set(author, [...early, { ...signed, attempt: id }].slice(-EARLY_SHARES));
+    state.earlyShares.set(author, [...early, { attempt: id, shares }].slice(-EARLY_SHARES));
     return;
   }
-  const member = attempt.members.find((item) => item.author === author);
-  if (member === undefined)
+  if (!signersOf(attempt).includes(author))
     throw badMessage(`${author} sent a signature share but is not a signer in this attempt`);
-  addShare(context, id, member.index, signed);
+  addShares(context, id, author, shares);
 }
 
 /** Starts collecting shares for an attempt. Keeps only the latest attempts of each coordinator. */
@@ -279,122 +363,36 @@ export function adoptAttempt(context: StepContext, attempt: Attempt): void {
     clearTimer(context, shareTimer(id));
     clearTimer(context, aggregateTimer(id));
   }
-  for (const { author, index } of attempt.members) {
-    const early = state.earlyShares.get(author)?.find((item) => item.attempt === attempt.id);
-    if (early !== undefined) addShare(context, attempt.id, index, early);
+  for (const author of signersOf(attempt)) {
+    for (const early of state.earlyShares.get(author) ?? [])
+      if (early.attempt === attempt.id) addShares(context, attempt.id, author, early.shares);
   }
 }
 
-/**
- * Records a signer's first share and ignores later ones. Aggregates or sets a timer once all have
- * arrived.
- */
-function addShare(context: StepContext, id: string, index: number, signed: SignedShare): void {
-  const { state, deps } = context;
+/** Records a signer's first share for each item of the attempt, and ignores all others. */
+function addShares(
+  context: StepContext,
+  id: string,
+  author: PeerId,
+  shares: ReadonlyMap<number, SignedShare>,
+): void {
+  const { state } = context;
   const attempt = state.attempts.get(id);
-  if (attempt === undefined || attempt.failed || attempt.shares.has(index)) return;
-  const shares = new Map(attempt.shares).set(index, signed);
-  const next: Attempt = { ...attempt, shares };
+  if (attempt === undefined || attempt.failed) return;
+  const index = state.session.holders.get(author) ?? 0;
+  const known = attempt.shares.get(index) ?? new Map<number, SignedShare>();
+  const added = [...shares].filter(([item]) => attempt.items.includes(item) && !known.has(item));
+  if (added.length === 0) return;
+  const all = new Map(attempt.shares).set(index, new Map([...known, ...added]));
+  const next: Attempt = { ...attempt, shares: all };
   state.attempts.set(id, next);
-  const member = attempt.members.find((item) => item.index === index);
-  if (member !== undefined) state.silent.delete(member.author);
-  if (shares.size < attempt.members.length) return;
-  emit(context, 'gathered', { attempt: id });
-  const position = aggregators(context, attempt).indexOf(deps.self);
-  if (position === 0 && !isBlockedByLease(context, next)) aggregate(context, next);
-  else if (position > 0) setTimer(context, aggregateTimer(id), position * deps.timing.aggregateMs);
+  state.silent.delete(author);
+  onSharesAdded(context, next);
 }
 
-/**
- * True if aggregation must wait. That is the case if we have sent a share to another session or
- * coordinator, which may still produce a signature (invariant S6).
- */
-const isBlockedByLease = (context: StepContext, attempt: Attempt): boolean =>
-  (context.state.leased && attempt.slot.coordinator === context.deps.self) ||
-  isLeasedElsewhere(context, attempt);
-
-/** Aggregates an attempt that a lease had blocked. Returns true if that ended the session. */
-export function finishBlocked(context: StepContext): boolean {
-  const { state, deps } = context;
-  const complete = [...state.attempts.values()].find(
-    (item) =>
-      item.slot.coordinator === deps.self &&
-      !item.failed &&
-      item.shares.size === item.members.length &&
-      !isBlockedByLease(context, item),
-  );
-  if (complete !== undefined) aggregate(context, complete);
-  return complete !== undefined && state.phase !== 'running';
-}
-
-/**
- * Returns the parties that may aggregate, in order: the coordinator, then the signers. A
- * coordinator without a key share is left out, because it cannot sign the result record.
- */
-function aggregators({ state }: StepContext, attempt: Attempt): readonly PeerId[] {
-  const signers = signersOf(attempt);
-  const { coordinator } = attempt.slot;
-  if (!state.session.holders.has(coordinator)) return signers;
-  return [coordinator, ...signers.filter((peer) => peer !== coordinator)];
-}
-
-/**
- * Name prefixes of the timers for {@link onShareTimer} and {@link onAggregateTimer}. The attempt id
- * follows.
- */
+/** The name prefix of the timer for {@link onShareTimer}. The attempt id follows. */
 export const SHARE_TIMER_PREFIX = 'share/';
-export const AGGREGATE_TIMER_PREFIX = 'aggregate/';
 
-/** Names the timer after which our share is sent to all signers. */
 export const shareTimer = (id: string): string => SHARE_TIMER_PREFIX + id;
-const aggregateTimer = (id: string): string => AGGREGATE_TIMER_PREFIX + id;
-
-/**
- * Aggregates as a fallback, because no party that is earlier in {@link aggregators} has delivered a
- * result.
- */
-export function onAggregateTimer(context: StepContext, id: string): void {
-  const attempt = context.state.attempts.get(id);
-  if (attempt === undefined || attempt.failed || isLeasedElsewhere(context, attempt)) return;
-  aggregate(context, attempt);
-}
-
-/** Aggregates the shares of an attempt, and releases the signature or marks the attempt as failed. */
-export function aggregate(context: StepContext, attempt: Attempt): void {
-  if (attempt.use === 'frost') aggregateFrost(context, attempt);
-  else aggregateEcdsa(context, attempt);
-}
-
-/** `releaseSignature` checks the signature again, with an independent implementation. */
-function aggregateEcdsa(context: StepContext, attempt: EcdsaAttempt): void {
-  const { state, deps } = context;
-  const outcome = combineFragments(state.session, attempt);
-  if (outcome instanceof Abort) failAttempt(context, attempt, deps.self, { check: outcome.check });
-  else if (state.session.holders.has(deps.self)) releaseSignature(context, attempt, outcome);
-}
-
-/**
- * An independent implementation (`FrostSuite.verify`) checks the
- * signature before it is released. If it is invalid, the shares are verified one by one to find the
- * culprits.
- */
-function aggregateFrost(context: StepContext, attempt: FrostAttempt): void {
-  const { state, deps } = context;
-  const [key, message] = [frostKey(state.session, deps), state.session.start.message];
-  requireChallenge(state.session.start, frostSuite(deps), attempt.members);
-  const shares = new Map([...attempt.shares].map(([index, { share }]) => [index, share]));
-  const sum = frostSuite(deps).aggregate(key, attempt.members, message, shares);
-  if (sum.ok) {
-    if (state.session.holders.has(deps.self)) releaseSignature(context, attempt, sum.signature);
-    return;
-  }
-  state.attempts.set(attempt.id, { ...attempt, failed: true });
-  for (const index of sum.culprits) {
-    const share = attempt.shares.get(index)?.envelope;
-    if (share !== undefined) {
-      accuse(context, { fault: 'badShare', package: attempt.envelope, share });
-    }
-  }
-}
 
 const badMessage = (reason: string): BzzzError => new BzzzError('BAD_MESSAGE', reason);

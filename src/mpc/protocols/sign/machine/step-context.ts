@@ -8,6 +8,7 @@
 import type { PeerId } from '../../../../base/brands.ts';
 import { assert } from '../../../../base/errors.ts';
 import type { FrostSuite, SigningKey } from '../../../../threshold/types.ts';
+import type { SigningRequest } from '../../../policy/request.ts';
 import { type MessageBody, signMessage } from './messages.ts';
 import type { Slot } from './session-nonces.ts';
 import type {
@@ -22,10 +23,16 @@ import type {
 } from './types.ts';
 
 type Mutable<T> =
-  T extends ReadonlyMap<infer K, infer V> ? Map<K, V> : T extends ReadonlySet<infer V> ? Set<V> : T;
+  T extends ReadonlyMap<infer K, infer V>
+    ? Map<K, V>
+    : T extends ReadonlySet<infer V>
+      ? Set<V>
+      : T extends readonly (infer V)[]
+        ? V[]
+        : T;
 
 /**
- * A shallow copy of the state. Handlers may change its maps and sets, but not the values in them.
+ * A shallow copy of the state. Handlers may change its collections, but not the values in them.
  */
 type MutableState = { -readonly [K in keyof SigningState]: Mutable<SigningState[K]> };
 
@@ -40,7 +47,7 @@ export function beginStep(state: SigningState, deps: SigningDeps): StepContext {
     ...state,
     attempts: new Map(state.attempts),
     earlyShares: new Map(state.earlyShares),
-    refused: new Map(state.refused),
+    items: [...state.items],
     culprits: new Map(state.culprits),
     silent: new Set(state.silent),
     misses: new Map(state.misses),
@@ -101,15 +108,14 @@ export function frostSuite({ suite }: SigningDeps): FrostSuite {
   return suite;
 }
 
-/** Returns the public data of the key at the request's path, under which FROST runs. */
-export const frostKey = ({ start: { key, derived } }: Session, deps: SigningDeps): SigningKey =>
+/** Returns the public data of the key at a request's path, under which FROST runs. */
+export const frostKey = ({ key, derived }: SigningRequest, deps: SigningDeps): SigningKey =>
   frostSuite(deps).derivePublic(key, derived);
 
-/** True if this party has its key share and may sign now. */
+/** True if this party has its key share and may sign active items. */
 export const canSign = ({ state, deps }: StepContext): boolean =>
   state.session.start.share !== undefined &&
   state.phase === 'running' &&
-  state.supersededBy === undefined &&
   !state.culprits.has(deps.self);
 
 /** Returns the signers of an attempt in index order. */
@@ -118,15 +124,6 @@ export const signersOf = ({
 }: {
   readonly members: readonly Member[];
 }): readonly PeerId[] => members.map(({ author }) => author);
-
-/**
- * Returns the holders of key shares that have neither refused nor been proven faulty, in index
- * order.
- */
-export const usableHolders = ({ state }: StepContext): readonly PeerId[] =>
-  [...state.session.holders.keys()].filter(
-    (peer) => !state.culprits.has(peer) && !state.refused.has(peer),
-  );
 
 /** True if a holder has sent its commitment, or has enough OT setups for an ECDSA attempt. */
 export const hasResponded = (

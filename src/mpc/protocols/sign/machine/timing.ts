@@ -87,6 +87,13 @@ export const withHashTime = (timing: SigningTiming, hashMs: number): SigningTimi
   retryMaxMs: timing.retryMaxMs + BUSY_PASSES * hashMs,
 });
 
+/** The time that a busy host needs to check an item, and for its FROST share with one other signer. */
+const ITEM_PEER_MS = 4;
+
+/** Extends the timeouts for the items after the first. */
+export const withItems = (timing: SigningTiming, items: number, threshold: number): SigningTiming =>
+  withHashTime(timing, (items - 1) * (threshold - 1) * ITEM_PEER_MS);
+
 /** The time that a busy host needs for the ECDSA rounds with one other signer. */
 const ECDSA_PEER_MS = 100;
 /** Limits how far coordinators that never finish their attempts can extend the timeouts. */

@@ -2,32 +2,36 @@
  * State, inputs and effects of the signing state machine. The machine is pure, and its caller
  * (the shell) performs the effects. Every holder of a key share runs one machine per session. So
  * does the proposer, the host that started the session. A proposer without a key share can
- * coordinate but not sign. A result is a signed record of the finished signature.
+ * coordinate but not sign. A result is a signed record of a finished signature.
  *
- * | phase | input | next phase |
+ * A session signs a list of items with one key. An item is named by its position in the list, and
+ * has its own nonces, refusals and outcome:
+ *
+ * | item | input | next |
  * | --- | --- | --- |
- * | ready | start | running |
- * | ready | start, with a known result | completed |
- * | running | a valid result | completed |
- * | running | fewer than `threshold` holders remain | failed |
- * | running | withdraw | failed |
- * | running | cancel by the proposer | cancelled |
- * | running | the `deadline` timer | expired |
+ * | pending | admitted | open |
+ * | pending, open | a valid result | completed |
+ * | pending, open | fewer than `threshold` holders remain for it | failed |
+ * | pending, open | withdraw | failed |
+ * | pending, open | cancel by the proposer | cancelled |
+ * | pending, open | the `deadline` timer | expired |
  * | failed, expired, cancelled | a valid result | completed |
  * | completed | a valid result with a smaller CID | completed, with the new result |
- * | completed | a coordinator's request | completed; replies with result |
- * | any final phase | anything else | unchanged |
+ * | any outcome | a coordinator's request | unchanged; replies with the result or a refusal |
  *
- * An attempt is one coordinator's run of the two FROST rounds or the three ECDSA rounds. Only
- * attempts differ between the two, and an ECDSA fragment counts as a signature share. While
- * `running`, a party can coordinate an attempt, sign in other attempts, or yield to another session
- * for the same request.
+ * An open item is *active* unless it has yielded to another session for the same request. Only
+ * active items are signed. The session runs until every item has an outcome. It is then completed
+ * if any item is, and otherwise ends like its first item.
+ *
+ * An attempt is one coordinator's run of the two FROST rounds or the three ECDSA rounds, for some of
+ * the items and with one set of signers. Only attempts differ between the two protocols, and an
+ * ECDSA fragment counts as a signature share. Attempts, takeovers and leases belong to the session.
  * A party that sends a signature share grants that coordinator a short lease, during which it signs
  * for no other coordinator.
  * @module
  */
 
-import type { PeerId, SessionId } from '../../../../base/brands.ts';
+import type { PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
 import type { Step } from '../../../../base/machine-runner.ts';
 import type {
   EcdsaSuite,
@@ -35,7 +39,6 @@ import type {
   KeyShare,
   NonceCommitment,
 } from '../../../../threshold/types.ts';
-import type { VerifiedEvidence } from '../../../policy/guard.ts';
 import type { SigningRequest } from '../../../policy/request.ts';
 import type {
   CommonEffect,
@@ -56,11 +59,13 @@ import type { SessionNonces, Slot } from './session-nonces.ts';
 import type { FailureHistory } from './signer-choice.ts';
 import type { SigningTiming } from './timing.ts';
 
-/** The inputs of a session: the signed proposal and the request that it refers to. */
-export interface SigningStart extends SigningRequest {
-  /** Set if the key is guarded. Only the shell reads it. */
-  readonly evidence?: VerifiedEvidence | undefined;
+/** The inputs of a session: the signed proposal and the requests that it refers to. */
+export interface SigningStart {
   readonly signed: SignedProposal<SignProposal>;
+  readonly key: KeyInfo;
+  readonly items: readonly SigningRequest[];
+  /** The items that this host has not admitted yet. */
+  readonly pending?: Items;
   /**
    * The key share. Absent on a proposer that has no share.
    * The shell owns the share and must wipe it.
@@ -76,9 +81,12 @@ export interface SigningStart extends SigningRequest {
    * equivocation.
    */
   readonly countFrom?: number;
-  /** A result for this request that the node already has. */
-  readonly result?: Uint8Array;
+  /** The results for admitted items that the node already has. */
+  readonly results?: readonly Uint8Array[];
 }
+
+/** Positions in the session's list, in ascending order. */
+export type Items = readonly number[];
 
 /** The machine's synchronous dependencies. `suite` is the key's ciphersuite. */
 export interface SigningDeps extends MachineDeps {
@@ -103,14 +111,16 @@ export interface Member {
   readonly index: number;
 }
 
-/** A holder's nonce commitment whose points have been validated. */
-export interface Commitment extends Member, NonceCommitment {
+/** One holder's nonce commitments. */
+export interface Commitment extends Member {
   readonly holderBoot: number;
-  /** Sequence number of a preprocessed pair. Absent if the pair was generated for this attempt. */
-  readonly seq?: number;
+  /** Keyed by item. */
+  readonly points: ReadonlyMap<number, NonceCommitment>;
+  /** The sequence numbers of preprocessed pairs, by item. Absent if they were made for this attempt. */
+  readonly seqs?: ReadonlyMap<number, number>;
 }
 
-/** A commitment generated for one attempt, with the envelope that its holder signed. */
+/** Commitments generated for one attempt, with the envelope that their holder signed. */
 export interface SignedCommitment extends Commitment {
   readonly envelope: Uint8Array;
 }
@@ -131,8 +141,9 @@ interface AttemptBase {
   readonly slot: Slot;
   /** The package as signed by the coordinator. */
   readonly envelope: Uint8Array;
-  /** Keyed by party index. */
-  readonly shares: ReadonlyMap<number, SignedShare>;
+  readonly items: Items;
+  /** Keyed by party index, and then by item. */
+  readonly shares: ReadonlyMap<number, ReadonlyMap<number, SignedShare>>;
   /** True if a share was invalid or a signer aborted, so the attempt can never succeed. */
   readonly failed: boolean;
 }
@@ -141,6 +152,8 @@ export interface FrostAttempt extends AttemptBase {
   readonly use: 'frost';
   /** The signers' commitments in index order. */
   readonly members: readonly Commitment[];
+  /** The commitment list of each item (RFC 9591 §4.3). */
+  readonly lists: ReadonlyMap<number, readonly NonceCommitment[]>;
 }
 
 /** Its package is only the list of signers. */
@@ -152,14 +165,20 @@ export interface EcdsaAttempt extends AttemptBase {
 
 export type Attempt = FrostAttempt | EcdsaAttempt;
 
-/** A share that arrived before its package. */
-interface EarlyShare extends SignedShare {
+/** Shares that arrived before their package. */
+interface EarlyShares {
   readonly attempt: string;
+  /** Keyed by item. */
+  readonly shares: ReadonlyMap<number, SignedShare>;
 }
 
 /** This party's current attempt as coordinator. */
 export interface Coordination {
   readonly slot: Slot;
+  /** The items for which the attempt was started. */
+  readonly requested: Items;
+  /** Those of them that it may still finish. */
+  readonly items: Items;
   /** The signed commitment request, kept for retries. Absent with preprocessed commitments. */
   readonly request: Uint8Array | undefined;
   /** The first valid commitment of each holder, in order of arrival. */
@@ -185,6 +204,9 @@ export interface Session {
   readonly sid: SessionId;
   readonly start: SigningStart;
   readonly proposer: PeerId;
+  /** All items. */
+  readonly items: Items;
+  readonly itemOf: ReadonlyMap<RequestId, number>;
   /** Each holder's party index, in index order. */
   readonly holders: ReadonlyMap<PeerId, number>;
   /** The holders and the proposer, which are all the peers that run this session. */
@@ -198,10 +220,26 @@ export interface Session {
 /** A subset of the session states. */
 type SigningPhase = 'ready' | 'running' | 'completed' | 'failed' | 'expired' | 'cancelled';
 
+export interface ItemState {
+  /** True until this host has admitted the item. */
+  readonly isPending: boolean;
+  readonly outcome: SigningOutcome | undefined;
+  readonly result: VerifiedResult | undefined;
+  /** Why this host withdrew from the item. */
+  readonly ownRefusal: Refusal | undefined;
+  /** The other holders that refused it. */
+  readonly refused: ReadonlyMap<PeerId, Refusal>;
+  /** Set while the item yields to another session of the same request. */
+  readonly supersession: Supersession | undefined;
+}
+
 /** The machine's state. Immutable except for `sessionNonces` and `ecdsaRounds`. */
 export interface SigningState {
   readonly session: Session;
   readonly phase: SigningPhase;
+  readonly items: readonly ItemState[];
+  /** True while no item is active. The party then neither coordinates nor takes over. */
+  readonly isIdle: boolean;
   /**
    * Multiplier for the timer after which this party takes over as coordinator. It starts as `rank`,
    * and becomes this party's position among the signers of the latest package.
@@ -224,8 +262,7 @@ export interface SigningState {
   readonly attempts: ReadonlyMap<string, Attempt>;
   /** Number of packages seen. Reported as the number of attempts on completion. */
   readonly packages: number;
-  readonly earlyShares: ReadonlyMap<PeerId, readonly EarlyShare[]>;
-  readonly refused: ReadonlyMap<PeerId, Refusal>;
+  readonly earlyShares: ReadonlyMap<PeerId, readonly EarlyShares[]>;
   readonly culprits: ReadonlyMap<PeerId, Fault>;
   /** Parties that missed a timeout and have not responded since. Errors name them. */
   readonly silent: ReadonlySet<PeerId>;
@@ -247,9 +284,6 @@ export interface SigningState {
   readonly timeouts: number;
   /** True once this host has discarded its attempts after a pause. */
   readonly wasPaused: boolean;
-  readonly supersededBy: SessionId | undefined;
-  /** True if this session has yielded to another session in which we sent a share. */
-  readonly leased: boolean;
   /**
    * The coordinator that holds our lease. Until the lease ends, we sign for no other coordinator.
    */
@@ -262,14 +296,13 @@ export interface SigningState {
    */
   readonly progress: ReadonlyMap<PeerId, ReadonlySet<string>>;
   readonly timers: ReadonlySet<string>;
-  readonly result: VerifiedResult | undefined;
   /** Inputs that are waiting for a large message to be hashed, keyed by group commitment in hex. */
   readonly awaitingHash: ReadonlyMap<string, readonly SigningInput[]>;
   /** Number of hash computations that each peer has triggered. */
   readonly hashesByPeer: ReadonlyMap<PeerId, number>;
 }
 
-/** How a session ended. `done` is emitted again if a valid result arrives after a failure. */
+/** How an item or a session ended. It is reported again if a valid result arrives after a failure. */
 export type SigningOutcome =
   | {
       readonly state: 'completed';
@@ -298,17 +331,24 @@ export type SigningInput =
   | { readonly type: 'setupsChanged' }
   /** The last stream to a peer was closed. The peer may reconnect. */
   | { readonly type: 'gone'; readonly peer: PeerId }
-  /** This session must yield, because another session for the same request has priority. */
-  | ({ readonly type: 'superseded' } & Supersession)
-  | { readonly type: 'resumed' }
-  /** This node will not sign, because of its policy or operator or because it is shutting down. */
-  | ({ readonly type: 'withdraw' } & Refusal)
+  /** These pending items have passed this host's checks. */
+  | { readonly type: 'admitted'; readonly items: Items }
+  /** An item must yield, because another session for the same request has priority. */
+  | ({ readonly type: 'superseded'; readonly item: number } & Supersession)
+  | { readonly type: 'resumed'; readonly item: number }
+  /**
+   * This node will not sign, because of its policy or operator or because it is shutting down. On
+   * the proposer, that cancels the items. Without `items`, it applies to all.
+   */
+  | ({ readonly type: 'withdraw'; readonly items?: Items } & Refusal)
+  /** On the proposer: no client waits for these items any more. */
+  | { readonly type: 'abandoned'; readonly items: Items; readonly reason: string }
   /** This node may now sign, because its lost share was repaired. */
   | { readonly type: 'shareRestored'; readonly share: KeyShare }
   /** A holder refused the proposal itself. `from` is authenticated. */
   | ({ readonly type: 'refused'; readonly from: PeerId } & Refusal)
-  /** A signed result for this request from another session or from the DHT. */
-  | { readonly type: 'result'; readonly record: Uint8Array };
+  /** Signed results for items, from other sessions or from the DHT. */
+  | { readonly type: 'result'; readonly records: readonly Uint8Array[] };
 
 /** Effects that the shell must run in order. */
 export type SigningEffect =
@@ -333,14 +373,16 @@ export type SigningEffect =
    * may deliver other inputs in the meantime.
    */
   | { readonly type: 'challenge'; readonly groupCommitment: Uint8Array }
-  | Released
+  | (Released & { readonly items: Items })
   /**
-   * The best valid result (the one with the smallest CID) so far. The shell must store and publish
+   * The best valid result of an item (the one with the smallest CID) so far. The shell must store and publish
    * it.
    */
-  | { readonly type: 'record'; readonly result: VerifiedResult }
+  | { readonly type: 'record'; readonly item: number; readonly result: VerifiedResult }
   /** A message was ignored without blame. It is logged and counted, but is not progress. */
   | { readonly type: 'ignored'; readonly from: PeerId; readonly reason: string }
+  | { readonly type: 'itemDone'; readonly item: number; readonly outcome: SigningOutcome }
+  /** Every item has an outcome. */
   | { readonly type: 'done'; readonly outcome: SigningOutcome };
 
 export type SigningStep = Step<SigningState, SigningEffect>;

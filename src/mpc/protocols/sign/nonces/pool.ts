@@ -1,14 +1,20 @@
 /**
  * The coordinator's side of FROST preprocessing: a pool of nonce commitments that the holders of
  * key shares have sent in advance. To build a signing package, the coordinator takes one commitment
- * per signer.
+ * per signer and item.
  *
  * Taking a commitment removes it, so an honest coordinator never uses a commitment twice. The pool
  * has only public points. The secret nonces stay on each holder.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
-import type { KeyEpoch, NonceLimits, PooledCommitment } from './types.ts';
+import {
+  type DrawnCommitments,
+  excessLists,
+  type KeyEpoch,
+  type NonceLimits,
+  type PooledCommitment,
+} from './types.ts';
 
 /** One holder's commitments for one key epoch (generation of shares). */
 interface HolderList {
@@ -52,36 +58,36 @@ export class CommitmentPool {
     this.#lists.set(name, list);
     for (const pair of pairs) put(list, pair);
     list.pairs.splice(0, list.pairs.length - this.#limits.pairsPerList);
-    for (const oldest of this.#lists.keys()) {
-      if (this.#lists.size <= this.#limits.lists) break;
-      this.#lists.delete(oldest);
-    }
+    for (const oldest of excessLists(this.#lists, this.#limits)) this.#lists.delete(oldest);
   }
 
   /**
-   * Takes one commitment from `self` and one from each of the nearest `others`.
+   * Takes `count` commitments from `self`, and as many from each of the nearest `others`.
    * @param others candidate holders and their distances. Ties go to those listed first.
-   * @returns `count` commitments in index order. If there are too few, takes nothing and returns
+   * @returns `threshold` lists in index order. If there are too few, takes nothing and returns
    * undefined.
    */
   draw(
     keyEpoch: KeyEpoch,
     self: PeerId,
     others: ReadonlyMap<PeerId, number>,
+    threshold: number,
     count: number,
-  ): readonly PooledCommitment[] | undefined {
+  ): readonly DrawnCommitments[] | undefined {
     const own = this.#lists.get(listKey(keyEpoch, self));
     const distance = ({ holder }: HolderList): number => others.get(holder) ?? 0;
     const nearest = [...others.keys()]
       .filter((peer) => peer !== self)
       .flatMap((peer) => this.#lists.get(listKey(keyEpoch, peer)) ?? [])
-      .filter(({ pairs }) => pairs.length > 0)
+      .filter(({ pairs }) => pairs.length >= count)
       .sort((a, b) => distance(a) - distance(b))
-      .slice(0, count - 1);
-    if (own === undefined || own.pairs.length === 0 || nearest.length < count - 1) return undefined;
+      .slice(0, threshold - 1);
+    if (own === undefined || own.pairs.length < count || nearest.length < threshold - 1)
+      return undefined;
     return [own, ...nearest]
-      .flatMap(({ pairs }) => pairs.shift() ?? [])
-      .sort((a, b) => a.index - b.index);
+      .map(({ pairs }) => pairs.splice(0, count))
+      .flatMap(([first, ...rest]): DrawnCommitments[] => (first ? [[first, ...rest]] : []))
+      .sort(([a], [b]) => a.index - b.index);
   }
 
   /** Discards a holder's commitments after it has lost the matching nonces. */

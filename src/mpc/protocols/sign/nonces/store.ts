@@ -8,7 +8,7 @@
  * @module
  */
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
-import type { KeyEpoch, NonceLimits, TakenPair } from './types.ts';
+import { excessLists, type KeyEpoch, type NonceLimits, type TakenPair } from './types.ts';
 
 /** The pairs issued to one coordinator for one key epoch (generation of shares). */
 interface CoordinatorList {
@@ -47,13 +47,18 @@ export class NonceStore {
   }
 
   /**
-   * Stores a pair and returns its sequence number. If the coordinator has restarted, it has lost
+   * Stores pairs under consecutive sequence numbers, and returns the first. If the coordinator has restarted, it has lost
    * its old commitments, so the matching pairs are wiped.
    */
-  add(keyEpoch: KeyEpoch, coordinator: PeerId, coordinatorBoot: number, pair: TakenPair): number {
+  add(
+    keyEpoch: KeyEpoch,
+    coordinator: PeerId,
+    coordinatorBoot: number,
+    pairs: readonly TakenPair[],
+  ): number {
     const name = listKey(keyEpoch, coordinator);
     const known = this.#lists.get(name);
-    if (known !== undefined && known.coordinatorBoot !== coordinatorBoot) this.#drop(name, known);
+    if (known !== undefined && known.coordinatorBoot !== coordinatorBoot) this.#drop(name);
     const { keyId, epoch } = keyEpoch;
     const list = this.#lists.get(name) ?? {
       keyId,
@@ -64,10 +69,10 @@ export class NonceStore {
     };
     this.#lists.delete(name);
     this.#lists.set(name, list);
-    const seq = ++this.#seq;
-    list.pairs.set(seq, pair);
+    const first = this.#seq + 1;
+    for (const pair of pairs) list.pairs.set(++this.#seq, pair);
     this.#evict(list);
-    return seq;
+    return first;
   }
 
   /** Removes and returns a pair. No later call can return it again (invariants N1 and N2). */
@@ -81,7 +86,7 @@ export class NonceStore {
   /** Wipes the lists for which `isStale` returns true. */
   prune(isStale: (keyEpoch: KeyEpoch, coordinator: PeerId) => boolean): void {
     for (const [name, list] of this.#lists) {
-      if (isStale(list, list.coordinator)) this.#drop(name, list);
+      if (isStale(list, list.coordinator)) this.#drop(name);
     }
   }
 
@@ -97,15 +102,11 @@ export class NonceStore {
       pairs.delete(seq);
       wipe(pair);
     }
-    for (const [name, oldest] of this.#lists) {
-      if (this.#lists.size <= limits.lists) break;
-      this.#drop(name, oldest);
-    }
+    for (const name of excessLists(this.#lists, limits)) this.#drop(name);
   }
 
-  #drop(name: string, { pairs }: CoordinatorList): void {
+  #drop(name: string): void {
+    for (const pair of this.#lists.get(name)?.pairs.values() ?? []) this.#deps.wipe(pair);
     this.#lists.delete(name);
-    for (const pair of pairs.values()) this.#deps.wipe(pair);
-    pairs.clear();
   }
 }

@@ -45,6 +45,9 @@ export interface PooledCommitment extends NonceCommitment {
   readonly seq: number;
 }
 
+/** One holder's commitments for a package. They come from one run of its daemon. */
+export type DrawnCommitments = readonly [PooledCommitment, ...PooledCommitment[]];
+
 /** A pair that has been removed from its store. The caller must use it once or wipe it. */
 export interface TakenPair {
   readonly nonces: SigningNonces;
@@ -54,11 +57,12 @@ export interface TakenPair {
 /** A signing session's access to the nonce store and the commitment pool for its key. */
 export interface NoncePort {
   /**
-   * Takes `threshold` commitments for a package that this party coordinates, including its own. No
-   * commitment is returned twice.
-   * @returns undefined if too few of the `usable` holders have commitments left.
+   * Takes `count` commitments from each of `threshold` holders, including this party, for a package
+   * that it coordinates. No commitment is returned twice.
+   * @returns one list per holder in index order, or undefined if too few of the `usable` holders
+   * have enough commitments left.
    */
-  draw(usable: readonly PeerId[]): readonly PooledCommitment[] | undefined;
+  draw(usable: readonly PeerId[], count: number): readonly DrawnCommitments[] | undefined;
   /**
    * Removes and returns a pair that this holder issued to `coordinator` (invariants N1 and N2).
    * @returns undefined if the pair was used, wiped or never issued to that coordinator.
@@ -76,23 +80,35 @@ export interface NonceLimits {
   /** Maximum unused pairs per peer and key epoch. The oldest are dropped first. */
   readonly pairsPerList: number;
   /**
-   * Maximum lists per table. There is one per peer and key epoch, and the least recently used is
-   * evicted.
+   * Maximum lists and pairs per table. There is one list per peer and key epoch, and the least
+   * recently filled is evicted.
    */
   readonly lists: number;
+  readonly pairs: number;
   /** Maximum pairs per batch. */
   readonly batchPairs: number;
-  /** A coordinator requests more pairs when it has fewer than this. */
+  /** The coordinator of a busy key requests more pairs when it has fewer than this. */
   readonly lowWater: number;
-  /** Maximum pairs issued to one coordinator per second, for all keys together. */
-  readonly perSecond: number;
 }
 
-/** Sized for about 500 signatures per second from one coordinator. */
+/** The pool covers four full sessions while a batch is on its way. */
 export const NONCE_LIMITS: NonceLimits = {
-  pairsPerList: 96,
-  lists: 128,
-  batchPairs: 32,
-  lowWater: 48,
-  perSecond: 1_024,
+  pairsPerList: 640,
+  lists: 1_024,
+  pairs: 16_384,
+  batchPairs: 128,
+  lowWater: 256,
 };
+
+/** Returns the names of the oldest lists that a table must evict to stay within the limits. */
+export function excessLists(
+  lists: ReadonlyMap<string, { readonly pairs: { readonly size: number } | readonly unknown[] }>,
+  limits: NonceLimits,
+): readonly string[] {
+  let [pairs, kept] = [0, 0];
+  const isExcess = (list: { readonly size: number } | readonly unknown[]): boolean => {
+    pairs += 'size' in list ? list.size : list.length;
+    return ++kept > limits.lists || pairs > limits.pairs;
+  };
+  return [...lists].reverse().flatMap(([name, list]) => (isExcess(list.pairs) ? [name] : []));
+}

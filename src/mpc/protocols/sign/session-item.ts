@@ -1,0 +1,189 @@
+/**
+ * One item of a signing session on this host: the request, the clients that wait for its outcome, and
+ * its audit entries.
+ * @module
+ */
+import type { PeerId, SessionId } from '../../../base/brands.ts';
+import { toHex } from '../../../base/bytes.ts';
+import { type BzzzError, type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import type { Cancel } from '../../../base/ports.ts';
+import { summaryOf } from '../../../formats/parse-message.ts';
+import type { VerifiedEvidence } from '../../policy/guard.ts';
+import { IDENTIFYING_FIELDS } from '../../policy/identifying-fields.ts';
+import type { SigningRequest } from '../../policy/request.ts';
+import { publicRefusal } from '../../runtime/public-refusal.ts';
+import type { Services } from '../../runtime/services.ts';
+import type { ClientClaim } from '../../sessions/origin.ts';
+import { optionFields, optionsOf } from '../../signing-options.ts';
+import type { ProposedItem, SignedProposal, SignProposal } from '../../types.ts';
+import { checkAllowed, type ProposedRequest, type Verdict } from './admit.ts';
+import type { SignContext } from './context.ts';
+import type { SigningOutcome } from './machine/types.ts';
+
+/** The fields of an `audit.item` event, other than those that all items of the session share. */
+interface AuditedItem extends Partial<ClientClaim> {
+  readonly outcome: 'ok' | 'refused' | 'failed';
+  readonly meta?: string | undefined;
+  readonly what?: object;
+  readonly code?: string;
+  readonly message?: string;
+  readonly culprits?: readonly PeerId[];
+}
+
+/**
+ * Audits the end of one item in a session that has several. For a single item, the end of the session
+ * yields the same entry.
+ */
+export function auditItem(
+  { sid, proposal }: SignedProposal<SignProposal>,
+  item: ProposedItem | undefined,
+  fields: AuditedItem,
+  { deps, self }: Pick<Services, 'deps' | 'self'>,
+): void {
+  if (proposal.items.length === 1 || item === undefined) return;
+  const { proposer, keyId, purpose } = proposal;
+  deps.emit('audit.item', {
+    sessionId: sid,
+    requester: proposer === self ? 'self' : proposer,
+    key: deps.keyring.byId(keyId)?.key.name,
+    keyId,
+    ...(purpose !== '' && { purpose }),
+    messageHash: toHex(item.messageHash),
+    ...optionFields(optionsOf(item)),
+    ...fields,
+  });
+}
+
+export class SessionItem {
+  readonly signed: SignedProposal<SignProposal>;
+  readonly position: number;
+  readonly content: SigningRequest;
+  /** The proposer. */
+  readonly via: PeerId;
+  /** Set once the item is admitted, if the key is guarded. */
+  evidence: VerifiedEvidence | undefined;
+  /** The caller, with the user that this host has checked. */
+  client: ClientClaim | undefined;
+  /** This host's verdict, once it has been applied. */
+  verdict: Verdict | undefined;
+  /** Replaces the error of a failure. The machine itself knows only that the item was withdrawn. */
+  reason: ErrorShape | undefined;
+  readonly #context: SignContext;
+  #waiters: ((outcome: SigningOutcome) => void)[] = [];
+  #outcome: SigningOutcome | undefined;
+  #contribution: 'none' | 'unaudited' | 'audited' = 'none';
+
+  constructor(
+    context: SignContext,
+    signed: SignedProposal<SignProposal>,
+    position: number,
+    { content, client }: ProposedRequest,
+  ) {
+    this.#context = context;
+    this.signed = signed;
+    this.position = position;
+    this.content = content;
+    this.client = client;
+    this.via = signed.proposal.proposer;
+  }
+
+  get sid(): SessionId {
+    return this.signed.sid;
+  }
+
+  get meta(): string | undefined {
+    return this.content.meta;
+  }
+
+  get ended(): boolean {
+    return this.#outcome !== undefined;
+  }
+
+  /** True if this host has admitted the item, and it has not ended. */
+  get isOpen(): boolean {
+    return this.verdict !== undefined && this.verdict.error === undefined && !this.ended;
+  }
+
+  /**
+   * Applies a verdict. The rules may have changed while it was reached, so they are checked again.
+   * @returns the refusal, if there is one.
+   */
+  decide(verdict: Verdict): BzzzError | undefined {
+    this.verdict = verdict;
+    this.evidence = verdict.evidence;
+    try {
+      const user = verdict.error ? undefined : checkAllowed(this, this.#context);
+      if (user && this.client) this.client = { ...this.client, ...user };
+    } catch (thrown) {
+      this.verdict = { error: toBzzzError(thrown) };
+    }
+    return this.verdict.error;
+  }
+
+  /** Calls back with the first outcome, at once if there is one. */
+  onEnd(callback: (outcome: SigningOutcome) => void): Cancel {
+    if (this.#outcome === undefined) this.#waiters.push(callback);
+    else callback(this.#outcome);
+    return () => {
+      this.#waiters = this.#waiters.filter((other) => other !== callback);
+    };
+  }
+
+  /**
+   * Audits this host's first signature share. The coordinator can complete the signature without
+   * telling anyone, so the entry must not depend on the outcome. Formats without identifying fields
+   * need no second entry if the item completes.
+   */
+  onContributed(): void {
+    if (this.#contribution !== 'none') return;
+    this.#contribution = 'unaudited';
+    const { parsed, clearance } = this.content;
+    if (IDENTIFYING_FIELDS[parsed().form] !== undefined || clearance) this.#auditContribution();
+  }
+
+  /** Called with each outcome. A valid signature can still arrive after a failure. */
+  end(outcome: SigningOutcome): void {
+    const { reason, signed, position, meta } = this;
+    const { deps, self } = this.#context;
+    const isCompleted = outcome.state === 'completed';
+    if (!isCompleted && this.#contribution === 'unaudited') this.#auditContribution();
+    if (this.via === self && this.#contribution === 'none')
+      deps.emit('audit.requested', this.#audited());
+    const what = summaryOf(this.content.parsed());
+    const fields = { ...this.client, meta, what, ...this.#auditedEnd(outcome) };
+    auditItem(signed, signed.proposal.items[position], fields, this.#context);
+    const end: SigningOutcome =
+      isCompleted || reason === undefined
+        ? outcome
+        : { ...outcome, state: 'failed', error: reason };
+    this.#outcome ??= end;
+    for (const callback of this.#waiters.splice(0)) callback(end);
+  }
+
+  #auditedEnd(outcome: SigningOutcome): AuditedItem {
+    if (outcome.state === 'completed') return { outcome: 'ok' };
+    const refusal = this.verdict?.error;
+    if (refusal !== undefined) return { outcome: 'refused', ...publicRefusal(refusal) };
+    const { code, message } = this.reason ?? outcome.error;
+    return { outcome: 'failed', code, message, culprits: outcome.culprits };
+  }
+
+  #auditContribution(): void {
+    this.#contribution = 'audited';
+    this.#context.deps.emit('audit.contributed', this.#audited());
+  }
+
+  #audited(): Readonly<Record<string, unknown>> {
+    const { key, messageHash, options, parsed } = this.content;
+    return {
+      sessionId: this.sid,
+      requester: this.via === this.#context.self ? 'self' : this.via,
+      key: key.name,
+      keyId: key.keyId,
+      messageHash: toHex(messageHash),
+      ...optionFields(options),
+      what: parsed(),
+      ...this.client,
+    };
+  }
+}
