@@ -300,6 +300,7 @@ export class TestCluster {
         },
         () => this.roster(),
       ),
+      tags: { supports: () => true },
       reach: {
         roundTrip: (peer) => this.net.roundTrip(peerId, peer),
         isReady: (peer) => !this.unready.has(peer),

@@ -16,11 +16,7 @@ import { metaSchema } from '../../proposal.ts';
 import { evidenceSchema } from '../../runtime/users.ts';
 import { DETAILS_BYTES, type ProposeBody } from '../../runtime/wire.ts';
 import { callerSchema } from '../../sessions/approver.ts';
-import {
-  claimOf,
-  operationIdSchema,
-  originFields,
-} from '../../sessions/origin.ts';
+import { claimOf, operationIdSchema, originFields } from '../../sessions/origin.ts';
 import type { RegisterOptions } from '../../sessions/store.ts';
 import { optionsOf } from '../../signing-options.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';

@@ -24,4 +24,3 @@ export interface ReceivedItem extends Omit<SentItem, 'origin' | 'operationId'> {
   readonly origin: Origin | undefined;
   readonly client: ClientClaim | undefined;
 }
-
