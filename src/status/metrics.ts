@@ -153,7 +153,7 @@ function sessions(stats: PartyStats, text: MetricsText): void {
   text.counter('bzzz_sign_requests_dropped_total', full).add(stats.dropped);
   const ended = text.counter(
     'bzzz_sessions_total',
-    'Total number of finished sessions, by kind and final state',
+    'Total number of finished sessions, by kind and final state. A signing session counts once for each request.',
   );
   const durations = text.counter(
     'bzzz_session_seconds_total',

@@ -33,12 +33,12 @@ import { signJoinToken } from '../../src/mpc/join-token.ts';
 import { signProposal } from '../../src/mpc/proposal.ts';
 import { decryptRpc } from '../../src/mpc/protocols/decrypt/wire.ts';
 import { inventoryRpc, keyRecoveryRpc } from '../../src/mpc/protocols/dkg/recovery-wire.ts';
+import { writeItems } from '../../src/mpc/protocols/sign/details.ts';
 import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { offerRpc } from '../../src/mpc/protocols/sign/ot-setups.ts';
 import { receiptsRpc, recheckMessage } from '../../src/mpc/redundancy/receipt.ts';
 import { hostSealRpc, sealSetsRpc } from '../../src/mpc/redundancy/seal-wire.ts';
 import { protectionRpc, replacementMessage } from '../../src/mpc/replacement/wire.ts';
-import { requestIdOf } from '../../src/mpc/request-id.ts';
 import { decisionMessage } from '../../src/mpc/runtime/decisions.ts';
 import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
 import { signEvent } from '../../src/mpc/sessions/events.ts';
@@ -89,9 +89,12 @@ function announcement(n: number, world: World): Uint8Array {
   return signAnnouncement(clusterOf(world), signer, { ...own, seq: 1_000_000 + n });
 }
 
+const itemFields = (n: number) =>
+  writeItems([{ message: hash(n), origin: { by: 'owner', remainingMs: 2_000 } }]);
+
 function proposal(n: number, world: World, purpose: string) {
   const fields = {
-    v: 1,
+    v: 2,
     kind: 'sign',
     clusterId: clusterOf(world),
     proposer: world.mallory.peerId,
@@ -103,10 +106,11 @@ function proposal(n: number, world: World, purpose: string) {
     suite: 'ed25519',
     threshold: 2,
     purpose,
-    messageHash: sha256(hash(n)),
+    items: [{ messageHash: sha256(hash(n)) }],
+    detailsHash: sha256(itemFields(n).details),
     fresh: false,
   } as const;
-  return signProposal({ ...fields, requestId: requestIdOf(fields) }, world.mallory.signer);
+  return signProposal(fields, world.mallory.signer);
 }
 
 /** One proposal in twenty is accepted and then abandoned. The key's rules refuse the others. */
@@ -117,7 +121,7 @@ function proposeFrame(n: number, world: World): Uint8Array {
     signer,
     random,
   });
-  return mpc.propose({ proposal: envelope, token, message: hash(n) });
+  return mpc.propose({ proposal: envelope, token, message: null, ...itemFields(n) });
 }
 
 /** A change to an unknown key, which makes the receiver request certificates. */

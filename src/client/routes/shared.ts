@@ -312,6 +312,7 @@ export type Session = {
   meta?: string;
   initiator: string;
   requester?: string;
+  items?: { messageHash: string; hash?: Hash; path?: string; requestId: string; meta?: string }[];
   messageHash?: string;
   hash?: Hash;
   path?: string;

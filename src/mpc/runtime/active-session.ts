@@ -27,6 +27,8 @@ export interface ActiveSession {
   readonly what?: ParsedMessage | undefined;
   /** The hosts whose shares made the signature, once a signing session has completed. */
   readonly signers?: readonly PeerId[] | undefined;
+  /** The outcome of each request, once a session that serves several has ended. */
+  readonly outcomes?: readonly Ended<object>[] | undefined;
   /** When the machine last emitted an event. */
   readonly lastProgress: Millis;
   /** An ended session stays in memory for a while, to respond to peers that missed its end. */

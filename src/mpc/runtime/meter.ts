@@ -62,14 +62,15 @@ export class SessionMeter {
   /**
    * Counts only a session's first outcome. Its state machine can report a second outcome later, for
    * example when a valid signature arrives after a timeout.
+   * @param outcomes one for each request that the session served.
    */
-  end(sid: SessionId, kind: Protocol, { state }: Ended<object>): void {
+  end(sid: SessionId, kind: Protocol, ...outcomes: readonly Ended<object>[]): void {
     const running = this.#running.get(sid);
     if (running === undefined) return;
     this.#running.delete(sid);
     const now = this.#clock.now();
     add(this.#phases, kind, running.phase, now - running.since);
-    add(this.#ended, kind, state, now - running.begun);
+    for (const { state } of outcomes) add(this.#ended, kind, state, now - running.begun);
   }
 
   /** Discards a session that failed to open. */

@@ -2,7 +2,7 @@
 
 import { ed25519 } from '@noble/curves/ed25519.js';
 import type { ChangeId, RequestId } from '../../../src/base/brands.ts';
-import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
@@ -30,6 +30,7 @@ import {
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { inventoryRpc, keyRecoveryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
+import { readItems, writeItems } from '../../../src/mpc/protocols/sign/details.ts';
 import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import {
@@ -51,7 +52,7 @@ import {
   type ReplacementMessage,
   replacementMessage,
 } from '../../../src/mpc/replacement/wire.ts';
-import { requestIdOf } from '../../../src/mpc/request-id.ts';
+import { type RequestParts, requestIdOf } from '../../../src/mpc/request-id.ts';
 import { decodeFrame, encodeFrame } from '../../../src/mpc/runtime/channel-wire.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
@@ -203,6 +204,17 @@ export const topics: Record<string, Samples> = {
   'mpc/propose': {
     request: sample(
       { ...proposeBody, first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
+    'request with a list': sample(
+      {
+        ...proposeBody,
+        messages: [bytes(1), bytes(2)],
+        preimages: [null, bytes(3)],
+        details: bytes(5),
+        first: null,
+      },
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
@@ -667,6 +679,56 @@ const signedWithPath = {
   suite: 'ed25519',
   requestId: requestIdOf(pathRequest),
 } as const;
+const signingFields = {
+  ...request,
+  kind: 'sign',
+  keyId,
+  keyEpoch: 1,
+  threshold: 2,
+  purpose: signed.purpose,
+  fresh: false,
+} as const;
+
+/** A signing proposal of version 1, which is read as a list of one. */
+function singleItem(
+  item: RequestParts & Partial<Pick<SignProposal, 'suite'>>,
+  flag?: 'user' | 'noToken',
+) {
+  const { messageHash, ecdsa, frost } = item;
+  const plain = {
+    ...signingFields,
+    ...item,
+    requestId: requestIdOf(item),
+  } as unknown as SignProposal;
+  const flat = flag ? withFlag(plain, flag) : plain;
+  const items = [{ messageHash, ...(ecdsa && { ecdsa }), ...(frost && { frost }) }];
+  return sample(
+    { ...signingFields, suite: flat.suite, nonce: flat.nonce, items },
+    () => signProposal(flat, ada).envelope,
+    (envelope) => openProposal(envelope, clusterId).proposal,
+  );
+}
+
+const sentItems = [
+  { origin: { by: 'token ci', remainingMs: 30_000 }, message: bytes(3), meta: 'ticket 7' },
+  {
+    origin: { by: 'login alice', remainingMs: 29_000 },
+    message: bytes(4),
+    shown: bytes(5),
+    evidence: { request: bytes(6), approvals: [bytes(7)] },
+    claim: bytes(8),
+  },
+];
+const detailsSample = sample(
+  sentItems,
+  (items) => writeItems(items.map((item) => ({ ...item, operationId: 'ab'.repeat(16) }))).details,
+  (details) => {
+    const items = sentItems.map(({ message }) => ({ messageHash: sha256(message) }));
+    const list = { ...signingFields, v: 2, items, detailsHash: sha256(details) } as const;
+    const body = { ...proposeBody, ...writeItems(sentItems), details };
+    return readItems(self, signProposal(list, ada), body, quietLogger);
+  },
+);
 const firstEvent = signEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });
 
 export const payloads: Record<string, Samples> = {
@@ -712,42 +774,16 @@ export const payloads: Record<string, Samples> = {
       ...creation,
       imported: { groupKey, verifyingShares: dealing(2n).verifyingShares },
     }),
-    sign: proposal({
-      ...request,
-      ...signed,
-      kind: 'sign',
-      keyEpoch: 1,
-      threshold: 2,
-      requestId,
-      fresh: false,
-    }),
-    'sign, for a user': proposal(
-      withFlag<SignProposal>(
-        { ...request, ...signed, kind: 'sign', keyEpoch: 1, threshold: 2, requestId, fresh: false },
-        'user',
-      ),
-    ),
-    'sign, without a token': proposal(
-      withFlag<SignProposal>(
-        { ...request, ...signed, kind: 'sign', keyEpoch: 1, threshold: 2, requestId, fresh: false },
-        'noToken',
-      ),
-    ),
-    'sign, ECDSA': proposal({
-      ...request,
-      ...signedWithEcdsa,
-      kind: 'sign',
-      keyEpoch: 1,
-      threshold: 2,
-      fresh: false,
-    }),
-    'sign, FROST with a path': proposal({
-      ...request,
-      ...signedWithPath,
-      kind: 'sign',
-      keyEpoch: 1,
-      threshold: 2,
-      fresh: false,
+    sign: singleItem(signed),
+    'sign, for a user': singleItem(signed, 'user'),
+    'sign, without a token': singleItem(signed, 'noToken'),
+    'sign, ECDSA': singleItem({ ...ecdsaRequest, suite: 'ecdsa-secp256k1' }),
+    'sign, FROST with a path': singleItem(pathRequest),
+    'sign, with a list': proposal({
+      ...signingFields,
+      v: 2,
+      items: [{ messageHash: bytes(32, 1) }, { messageHash: bytes(32, 2), frost: { path: [7] } }],
+      detailsHash: bytes(32, 3),
     }),
     reshare: proposal(refresh),
     repair: proposal({
@@ -761,6 +797,12 @@ export const payloads: Record<string, Samples> = {
     }),
   },
   session: {
+    details: detailsSample,
+    results: sample(
+      [bytes(3), bytes(4)],
+      (records) => signing.packResults(records)[0]!,
+      signing.unpackResults,
+    ),
     meta: sample(
       'ticket 7',
       (meta) => signMeta(meta, created, ada),
@@ -834,8 +876,8 @@ export const payloads: Record<string, Samples> = {
         signature: bytes(64),
         signers: requesters,
       },
-      (record) => signing.packResult(signResult(record, ada)),
-      (packed) => openResult(signing.unpackResult(packed)!, clusterId).record,
+      (record) => signing.packResults([signResult(record, ada)])[0]!,
+      (packed) => openResult(signing.unpackResults(packed)![0]!, clusterId).record,
     ),
     'pack of results': sample(
       [...'abcd'].map((letter, i) => ({ id: letter.repeat(52), record: bytes(i + 1) })),
@@ -850,8 +892,8 @@ export const payloads: Record<string, Samples> = {
         signature: bytes(65),
         signers: requesters,
       },
-      (record) => signing.packResult(signResult(record, ada)),
-      (packed) => openResult(signing.unpackResult(packed)!, clusterId).record,
+      (record) => signing.packResults([signResult(record, ada)])[0]!,
+      (packed) => openResult(signing.unpackResults(packed)![0]!, clusterId).record,
     ),
     'result, FROST with a path': sample(
       {
@@ -861,8 +903,8 @@ export const payloads: Record<string, Samples> = {
         signature: bytes(64),
         signers: requesters,
       },
-      (record) => signing.packResult(signResult(record, ada)),
-      (packed) => openResult(signing.unpackResult(packed)!, clusterId).record,
+      (record) => signing.packResults([signResult(record, ada)])[0]!,
+      (packed) => openResult(signing.unpackResults(packed)![0]!, clusterId).record,
     ),
   },
   keygen: {
@@ -905,6 +947,25 @@ export const payloads: Record<string, Samples> = {
     { kind: 'round', attempt: bytes(32, 1), round: 2, data: bytes(9) },
     { kind: 'fragment', attempt: bytes(32, 1), share: bytes(129, 2) },
     { kind: 'abort', attempt: bytes(32, 1), check: 'vole', peer },
+  ]),
+  'signing, some items': variants('kind', signSigningMessage, openSigning, [
+    { kind: 'commitRequest', ...attempt, items: [0, 2] },
+    { kind: 'commitment', ...attempt, ...nonces, items: [0, 2], driver: peer, holderBoot: 5 },
+    { kind: 'package', ...attempt, items: [2], commitments: [bytes(9)] },
+    {
+      kind: 'pooled',
+      ...attempt,
+      items: [0, 2],
+      pairs: [{ holder: peer, boot: 5, seq: 6, next: [9], ...nonces }],
+    },
+    { kind: 'share', attempt: bytes(32, 1), items: [0, 2], share: bytes(64, 2) },
+    { kind: 'refuse', items: [2], code: 'REFUSED_BY_POLICY' },
+    { kind: 'superseded', items: [2], by: created.sid },
+    { kind: 'cancel', items: [2], reason: 'timeout' },
+    { kind: 'signers', ...attempt, items: [0, 2], signers: [peer] },
+    { kind: 'round', attempt: bytes(32, 1), item: 2, round: 2, data: bytes(9) },
+    { kind: 'fragment', attempt: bytes(32, 1), items: [2], share: bytes(129, 2) },
+    { kind: 'blame', evidence: { fault: 'badShare', package: bytes(9), share: bytes(8), item: 2 } },
   ]),
   'ECDSA layout': {
     'OT offer': layout(OFFER),
