@@ -167,7 +167,7 @@ export const extract = attack((world, rng, by) =>
     const {
       signed: { sid },
       body,
-    } = signPlan(proposal, helpers, null, deps);
+    } = signPlan(proposal, helpers, deps);
     const hosts = world.hostsOf(helpers.map(({ peerId }) => peerId));
     world.say(`${by.name} asks ${names(hosts)} to repair its share`);
     for (const host of hosts.filter((one) => !world.isFaulty(one))) {

@@ -151,7 +151,7 @@ export class World {
     const honest = planKey(request, () => false, party.kinds.dkg.context.options, deps, owner);
     const proposal = change(honest.signed.proposal);
     const frame = {
-      ...signPlan(proposal, proposal.parties, null, deps).body,
+      ...signPlan(proposal, proposal.parties, deps).body,
       ...(!forgery.hasNoEvidence && { evidence: { request: signed, approvals: [] } }),
     };
     return Promise.all(this.#honestAmong(proposal).map((node) => propose(faulty, node, frame)));

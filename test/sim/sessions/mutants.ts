@@ -17,10 +17,9 @@ export interface SessionMutant {
   readonly flags?: readonly string[];
 }
 
-const COMMIT = 'const { nonces, commitment } = frostSuite(deps).commit(start.share, deps.random);';
+const COMMIT = 'frostSuite(deps).commit(share, deps.random)';
 const reuseNonces = (name: string): string =>
-  `const { nonces, commitment } = ((state.sessionNonces.kept ??= {})[${name}] ??=
-    frostSuite(deps).commit(start.share, deps.random));`;
+  `((state.sessionNonces.kept ??= {})[${name}] ??= ${COMMIT})`;
 
 export const SESSION_MUTANTS: readonly SessionMutant[] = [
   {
@@ -29,7 +28,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       {
         file: 'src/mpc/protocols/sign/machine/commit.ts',
         snippet: COMMIT,
-        replacement: reuseNonces('slot.coordinator'),
+        replacement: reuseNonces('slot.coordinator + item'),
       },
     ],
     expects: ['N1', 'N2'],
@@ -41,7 +40,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       {
         file: 'src/mpc/protocols/sign/machine/commit.ts',
         snippet: COMMIT,
-        replacement: reuseNonces("'all'"),
+        replacement: reuseNonces('item'),
       },
     ],
     expects: ['N1', 'N2'],

@@ -224,8 +224,8 @@ function waitsForCheater(world: World, alive: readonly Host[], messageHash: Uint
   if (plan.cheat === undefined) return false;
   return alive.some(({ process }) =>
     (process?.party?.sessions.list() ?? []).some(({ sessionId, state, parties }) => {
-      const hash = messageHashOf(process, sessionId);
-      if (isOver(state) || hash === undefined || !equalBytes(hash, messageHash)) return false;
+      const hashes = messageHashesOf(process, sessionId);
+      if (isOver(state) || !hashes.some((hash) => equalBytes(hash, messageHash))) return false;
       const holders = honest(world, alive).filter(({ id }) =>
         parties.some((one) => one.peerId === id),
       );
@@ -235,9 +235,10 @@ function waitsForCheater(world: World, alive: readonly Host[], messageHash: Uint
   );
 }
 
-function messageHashOf(process: Process | undefined, sid: string): Uint8Array | undefined {
+function messageHashesOf(process: Process | undefined, sid: string): readonly Uint8Array[] {
   const signed = process?.deps?.sessions.get(sid as SessionId)?.signed;
-  return signed !== undefined && isSigning(signed) ? signed.proposal.messageHash : undefined;
+  if (signed === undefined || !isSigning(signed)) return [];
+  return signed.proposal.items.map(({ messageHash }) => messageHash);
 }
 
 /** S3: the required sessions have completed, or do so after the slower takeover of ECDSA. */
@@ -262,8 +263,8 @@ function isLate(world: World, alive: readonly Host[], session: RequiredSession):
   if (stateOf(session) === 'completed') return false;
   // A host that missed the cancellation only sees the other holders refuse.
   if (alive.some((host) => stateOf({ ...session, host }) === 'cancelled')) return false;
-  const hash = messageHashOf(session.host.process, session.sid);
-  if (hash !== undefined && waitsForCheater(world, alive, hash)) return false;
+  const hashes = messageHashesOf(session.host.process, session.sid);
+  if (hashes.some((hash) => waitsForCheater(world, alive, hash))) return false;
   // After a refresh or reshare, holders no longer sign with the old epoch's shares.
   const keys = [...world.checker.keys.values()];
   return !keys.some(({ keyId, epoch }) => keyId === session.key && epoch > 0);

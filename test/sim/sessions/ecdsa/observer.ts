@@ -2,8 +2,8 @@
  * Watches the ECDSA messages that simulated hosts send. It plays the cheating signer, picks the
  * crash points within the rounds, and checks these properties:
  *
- * - N1: a nonce share appears in only one attempt.
- * - N2: a process sends each round of an attempt once.
+ * - N1: a nonce share appears in only one attempt, and for one item.
+ * - N2: a process sends each round of an attempt once for each item.
  * - S5: only the cheater's OT setups are revoked.
  * - OT: no fragment follows a corrupted message (rule 12). After a revocation, the peer gets no
  *   message or offer for a minute (rules 7 to 9). No setup serves two epochs of a key (rule 19).
@@ -92,12 +92,13 @@ export class EcdsaObserver {
       return;
     }
     this.#checkNotRevoked(process, to);
-    if (this.#differs(`${name} ${to} ${attempt} ${message.round}`, toHex(message.data))) {
+    const run = runName(message.attempt, message.item);
+    if (this.#differs(`${name} ${to} ${run} ${message.round}`, toHex(message.data))) {
       this.#fail('N2', process, `ran round ${message.round} of an attempt twice`);
     }
     if (message.round === 2) {
       const { noncePoint } = unpack(ROUND_2, message.data);
-      if (this.#differs(toHex(noncePoint), attempt)) this.#fail('N1', process, 'reused a nonce');
+      if (this.#differs(toHex(noncePoint), run)) this.#fail('N1', process, 'reused a nonce');
       return;
     }
     const signed = process.deps?.sessions.get(sid)?.signed;
@@ -161,5 +162,7 @@ export class EcdsaObserver {
     this.#world.caught(new Violation(invariant, `${host.name} ${what} (at ${at} ms)`));
   }
 }
+
+const runName = (attempt: Uint8Array, item = 0): string => `${toHex(attempt)}/${item}`;
 
 const nameOf = ({ host, since }: Process): string => `${host.name}@${since}`;
