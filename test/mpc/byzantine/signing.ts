@@ -11,7 +11,7 @@ import {
   type MessageBody,
   type MessageOf,
   type PackageMessage,
-  packResult,
+  packResults,
   type SigningMessage,
   signingDomain,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
@@ -332,7 +332,7 @@ attack('output', SIGNING, (protocol, size) => {
   const one = scenario(protocol, size);
   const { net, signed, all } = one;
   const { key } = net.dealt;
-  const { messageHash, requestId } = signed.proposal;
+  const { messageHash, requestId } = net.startOf(COORDINATOR, signed, message).items[0]!;
   const body = { v: 1 as const, requestId, clusterId: CLUSTER, keyId: key.keyId, messageHash };
   const rest = { suite: key.suite, purpose: key.purpose, groupKey: key.groupKey };
   const signers = all.slice(0, key.threshold);
@@ -343,7 +343,7 @@ attack('output', SIGNING, (protocol, size) => {
   );
   net.beginAll(signed, message, 0);
   net.at(0, () => {
-    const envelope = packResult(record);
+    const envelope = packResults([record])[0]!;
     for (const to of all) {
       if (to === peer(2)) continue;
       net.inject(peer(2), to, signed.sid, envelope);

@@ -6,12 +6,12 @@ import { scalarBytes, utf8Bytes } from '../../../src/base/bytes.ts';
 import { verifyAnyEncoding } from '../../../src/mpc/policy/ecdsa-request.ts';
 import { checkProgram, type PolicyInput } from '../../../src/mpc/policy/policy-program.ts';
 import {
-  checkMessageHash,
+  checkItems,
   checkProposalMatchesKey,
   hashRequest,
 } from '../../../src/mpc/policy/request.ts';
 import { parseOptions } from '../../../src/mpc/policy/request-options.ts';
-import { signProposal } from '../../../src/mpc/proposal.ts';
+import { requestIdsOf, signProposal } from '../../../src/mpc/proposal.ts';
 import {
   openResult,
   resultRecord,
@@ -22,7 +22,7 @@ import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import type { KeyInfo, SigningOptions, SignProposal } from '../../../src/mpc/types.ts';
 import { encodeSignature, signatureToDer } from '../../../src/threshold/suites/ecdsa-encoding.ts';
 import { suiteOf } from '../../../src/threshold/suites/index.ts';
-import { peer, toyOpen, toySigner } from '../protocols/sign/net.ts';
+import { asVersion1, peer, toyOpen, toySigner } from '../protocols/sign/net.ts';
 
 const suite = 'ecdsa-secp256k1';
 const { Fn } = secp256k1.Point;
@@ -53,15 +53,30 @@ function sign({ ecdsa } = request) {
   return { r, s, recovery, ecdsa };
 }
 
-function propose(change: object = {}) {
-  const fields = {
-    ...{ v: 1, kind: 'sign', clusterId, proposer: peer(1), rosterEpoch: 1 as Epoch, ttlMs: 1_000 },
+/** The fields of an item, and of the proposal around it. */
+interface Change {
+  readonly suite?: string;
+  readonly ecdsa?: object | undefined;
+  readonly frost?: object;
+  /** Only version 1 states it. */
+  readonly requestId?: string | undefined;
+}
+
+function proposeIn(v: number, change: Change = {}) {
+  const { ecdsa, frost, requestId, ...rest } = { ecdsa: options, ...change };
+  const session = {
+    ...{ v, kind: 'sign', clusterId, proposer: peer(1), rosterEpoch: 1 as Epoch, ttlMs: 1_000 },
     ...{ nonce: new Uint8Array(16), keyId: key.keyId, keyEpoch: 0, suite, threshold: 2 },
-    ...{ purpose: '', messageHash: request.messageHash, fresh: false, ecdsa: options, ...change },
-  } as SignProposal;
-  const { ecdsa, ...rest } = fields;
-  const proposal = { requestId: requestIdOf(fields), ...(rest as object), ...(ecdsa && { ecdsa }) };
-  return signProposal(proposal as SignProposal, toySigner(peer(1)));
+    ...{ purpose: '', fresh: false, ...rest },
+  };
+  const item = {
+    messageHash: request.messageHash,
+    ...(ecdsa && { ecdsa }),
+    ...(frost && { frost }),
+  };
+  const listed = { ...session, items: [item], detailsHash: new Uint8Array(32) } as SignProposal;
+  const proposal = v === 1 ? asVersion1(listed) : listed;
+  return signProposal({ ...proposal, ...(requestId && { requestId }) }, toySigner(peer(1)));
 }
 
 it('every hash and path has its own request id', () => {
@@ -79,7 +94,9 @@ it('a suite accepts only its own options', () => {
   expect(() => requestFor({ path: [] })).toThrow('do not match the suite');
 });
 
-describe('a proposal', () => {
+describe.each([2, 1])('a proposal of version %i', (v) => {
+  const propose = (change?: Change) => proposeIn(v, change);
+
   it.each([
     { ecdsa: undefined },
     { suite: 'secp256k1' },
@@ -94,7 +111,9 @@ describe('a proposal', () => {
 
   it('has one encoding of a FROST path, which its request id covers', () => {
     const frost = { suite: 'ed25519', ecdsa: undefined, frost: { path: [0, 7] } };
-    const { requestId } = propose(frost).proposal;
+    const [requestId] = requestIdsOf(propose(frost).proposal);
+    const sibling = propose({ ...frost, frost: { path: [0, 8] } });
+    expect(requestIdsOf(sibling.proposal)).not.toEqual([requestId]);
     for (const change of [
       { frost: { path: [0, 8] }, requestId },
       { frost: { path: [] } },
@@ -110,14 +129,17 @@ describe('a proposal', () => {
 
   it('S2: matches only the message, hash and path that the holder processed itself (rule 18)', () => {
     const { proposal } = propose();
-    checkMessageHash(proposal, request);
+    checkItems(proposal, [request]);
     for (const other of [
       requestFor(options, message.toReversed()),
       ...OTHERS.map((one) => requestFor(one)),
     ])
-      expect(() => checkMessageHash(proposal, other)).toThrow('does not match');
-    const misstated = { ...proposal, messageHash: new Uint8Array(32) };
-    expect(() => checkMessageHash(misstated, request)).toThrow('does not match');
+      expect(() => checkItems(proposal, [other])).toThrow('does not match');
+    const misstated = {
+      ...proposal,
+      items: [{ ...proposal.items[0], messageHash: new Uint8Array(32) }],
+    };
+    expect(() => checkItems(misstated, [request])).toThrow('does not match');
   });
 
   it('matches only a key of its own suite (rule 2)', () => {

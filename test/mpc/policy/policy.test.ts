@@ -20,11 +20,12 @@ import {
 } from '../../../src/mpc/join-token.ts';
 import {
   checkKeygen,
+  checkMessage,
   checkRequester,
   checkSigning,
   type PolicyContext,
 } from '../../../src/mpc/policy/policy.ts';
-import { requestIdOf } from '../../../src/mpc/request-id.ts';
+import { checkItems, hashRequest } from '../../../src/mpc/policy/request.ts';
 import type { KeygenProposal, KeyInfo, Party, SignProposal } from '../../../src/mpc/types.ts';
 import type { Member, Role, RosterView } from '../../../src/roster/types.ts';
 import { testRandom, testSigner } from '../../support/world.ts';
@@ -102,14 +103,14 @@ beforeAll(async () => {
     requesters: [...peers.slice(0, 3)].sort(),
     policy: 'auto',
   };
-  const messageHash = sha256(message);
   sign = {
     ...base,
+    v: 2,
     kind: 'sign',
     keyId,
     keyEpoch: 0,
-    messageHash,
-    requestId: requestIdOf({ clusterId, keyId, purpose: 'releases', messageHash }),
+    items: [{ messageHash: sha256(message) }],
+    detailsHash: new Uint8Array(32),
     fresh: false,
   };
   key = {
@@ -159,7 +160,7 @@ it('a flooding member gets at most half of the memory budget for messages', () =
   const [a, b, c] = peers as [PeerId, PeerId, PeerId];
   const full = Array.from({ length: 32 }, () => ({ proposer: b, bytes: 1_048_576 }));
   const by = (proposer: PeerId, running = full) => {
-    return () => checkSigning({ ...sign, proposer }, key, { message }, { ...context, running });
+    return () => checkSigning({ ...sign, proposer }, key, { ...context, running }, message.length);
   };
   expect(by(b, full.slice(1))).not.toThrow();
   expect(by(b)).toThrow(code('BUSY'));
@@ -236,8 +237,20 @@ describe('policy for a new key', () => {
 });
 
 describe('policy for a signature', () => {
+  /** Runs a holder's checks of a proposal and its messages. */
+  function check(proposal: SignProposal, held = key, messages = [message], state = context): void {
+    checkSigning(proposal, held, state, Buffer.concat(messages).length);
+    const requests = messages.map((one) => hashRequest(held, { message: one }, clusterId));
+    checkItems(proposal, requests);
+    for (const request of requests) checkMessage(held, request, state.wallMs, 'lab');
+  }
+  const listing = (...messages: Uint8Array[]): SignProposal => ({
+    ...sign,
+    items: messages.map((one) => ({ messageHash: sha256(one) })),
+  });
+
   it('accepts a proposal that follows the rules', () => {
-    expect(() => checkSigning(sign, key, { message }, context)).not.toThrow();
+    expect(() => check(sign)).not.toThrow();
   });
 
   it('suggests commands to a host that is not a requester', () => {
@@ -247,47 +260,49 @@ describe('policy for a signature', () => {
   });
 
   it('S2: refuses a proposal that does not match the key or the message', () => {
-    const refit = (change: Partial<SignProposal>): SignProposal => {
-      const next = { ...sign, ...change };
-      return { ...next, requestId: requestIdOf(next) };
-    };
     const cases: [string, SignProposal, string][] = [
       ['requester', { ...sign, proposer: peers[3]! }, 'REFUSED_BY_POLICY'],
-      ['purpose', refit({ purpose: 'payments' }), 'REFUSED_BY_POLICY'],
+      ['purpose', { ...sign, purpose: 'payments' }, 'REFUSED_BY_POLICY'],
       ['suite', { ...sign, suite: 'secp256k1-tr' }, 'UNSUPPORTED_SUITE'],
       ['threshold', { ...sign, threshold: 3 }, 'BAD_MESSAGE'],
       ['key epoch', { ...sign, keyEpoch: 1 }, 'BAD_MESSAGE'],
-      ['key id', refit({ keyId: '09'.repeat(32) as KeyId }), 'BAD_MESSAGE'],
-      [
-        'request id',
-        { ...sign, requestId: '00'.repeat(32) as SignProposal['requestId'] },
-        'BAD_MESSAGE',
-      ],
-      ['message hash', refit({ messageHash: new Uint8Array(32) }), 'BAD_MESSAGE'],
+      ['key id', { ...sign, keyId: '09'.repeat(32) as KeyId }, 'BAD_MESSAGE'],
+      ['message hash', listing(new Uint8Array(32)), 'BAD_MESSAGE'],
       ['proposer', { ...sign, proposer: 'x' as PeerId }, 'NOT_A_MEMBER'],
     ];
     for (const [what, proposal, expected] of cases) {
-      expect(() => checkSigning(proposal, key, { message }, context), what).toThrow(code(expected));
+      expect(() => check(proposal), what).toThrow(code(expected));
     }
-    expect(() => checkSigning(sign, key, { message: utf8Bytes('release 1.1') }, context)).toThrow(
+    expect(() => check(sign, key, [utf8Bytes('release 1.1')])).toThrow(
       /does not match the hash in the signing request/,
     );
     const big = new Uint8Array(1_048_577);
-    expect(() =>
-      checkSigning(refit({ messageHash: sha256(big) }), key, { message: big }, context),
-    ).toThrow(code('TOO_LARGE'));
+    expect(() => check(listing(big), key, [big])).toThrow(code('TOO_LARGE'));
+  });
+
+  it('S2: needs each listed message once, and in its position', () => {
+    const other = utf8Bytes('release 1.1');
+    check(listing(message, other), key, [message, other]);
+    for (const messages of [
+      [message],
+      [other, message],
+      [message, message],
+      [message, other, other],
+    ])
+      expect(() => check(listing(message, other), key, messages)).toThrow('does not match');
+    expect(() => check(listing(message, message), key, [message, message])).toThrow(
+      'listed more than once',
+    );
   });
 
   it('refuses every message if the key allows only an unknown format', () => {
     const strict = { ...key, allow: [{ form: 'release', limits: [] }] };
-    expect(() => checkSigning(sign, strict, { message }, context)).toThrow(
-      code('REFUSED_BY_POLICY'),
-    );
+    expect(() => check(sign, strict)).toThrow(code('REFUSED_BY_POLICY'));
   });
 
   it("refuses a supported suite that is not the key's suite", () => {
     const both = { ...context, suites: new Set(['ed25519', 'secp256k1-tr']) };
-    expect(() => checkSigning({ ...sign, suite: 'secp256k1-tr' }, key, { message }, both)).toThrow(
+    expect(() => check({ ...sign, suite: 'secp256k1-tr' }, key, [message], both)).toThrow(
       code('BAD_MESSAGE'),
     );
   });

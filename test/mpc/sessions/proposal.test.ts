@@ -3,11 +3,17 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import { compareText } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
+import { LIMITS } from '../../../src/base/limits.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import { openProposal, proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/request-id.ts';
+import {
+  openProposal,
+  proposalDomain,
+  requestIdsOf,
+  signProposal,
+} from '../../../src/mpc/proposal.ts';
 import type { KeygenProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testSigner } from '../../support/world.ts';
+import { asVersion1 } from '../protocols/sign/net.ts';
 
 const cluster = 'ab'.repeat(32) as ClusterId;
 let signers: Signer[];
@@ -37,27 +43,26 @@ beforeAll(async () => {
     requesters: [...peers].sort(compareText),
     policy: 'auto',
   };
-  sign = named({
+  sign = {
     ...base,
+    v: 2,
     kind: 'sign',
     keyId: '01'.repeat(32) as KeyId,
     keyEpoch: 0,
     suite: 'ed25519',
     threshold: 2,
     purpose: 'releases',
-    messageHash: new Uint8Array(32),
+    items: [item(0)],
+    detailsHash: new Uint8Array(32),
     fresh: false,
-  });
+  };
 });
 
-const named = (proposal: Omit<SignProposal, 'requestId'>): SignProposal => ({
-  ...proposal,
-  requestId: requestIdOf(proposal),
-});
+const item = (n: number) => ({ messageHash: new Uint8Array(32).fill(n) });
 
 describe('a proposal', () => {
   it('keeps its session id when decoded', () => {
-    for (const proposal of [keygen, sign]) {
+    for (const proposal of [keygen, sign, { ...sign, items: [item(0), item(1)] }]) {
       const signed = signProposal(proposal, signers[0]!);
       const opened = openProposal(signed.envelope, cluster);
       expect(opened.sid).toBe(signed.sid);
@@ -70,34 +75,58 @@ describe('a proposal', () => {
       { ...sign, threshold: 3 },
       { ...sign, suite: 'secp256k1-tr' },
       { ...sign, purpose: 'other' },
-      { ...sign, messageHash: new Uint8Array(32).fill(1) },
+      { ...sign, items: [item(1)] },
       { ...sign, keyId: '03'.repeat(32) as KeyId },
       { ...sign, nonce: new Uint8Array(16).fill(1) },
       { ...sign, fresh: true },
     ];
-    const sids = [sign, ...changed].map((p) => signProposal(named(p), signers[0]!).sid);
+    const lists: SignProposal[] = [
+      { ...sign, items: [item(0), item(1)] },
+      { ...sign, items: [item(1), item(0)] },
+      { ...sign, detailsHash: new Uint8Array(32).fill(1) },
+    ];
+    const all = [sign, ...changed].flatMap((one) => [one, asVersion1(one)]);
+    const sids = [...all, ...lists].map((one) => signProposal(one, signers[0]!).sid);
     expect(new Set(sids).size).toBe(sids.length);
   });
 
-  it('S2: is rejected if its request id is for another cluster, key, purpose or message', () => {
+  it('S2: of version 1 is rejected if its request id is for another cluster, key, purpose or message', () => {
     const others: Partial<SignProposal>[] = [
       { clusterId: 'cd'.repeat(32) as ClusterId },
       { keyId: '03'.repeat(32) as KeyId },
       { purpose: 'other' },
-      { messageHash: new Uint8Array(32).fill(1) },
+      { items: [item(1)] },
     ];
     for (const other of others) {
-      const lure = { ...sign, requestId: requestIdOf({ ...sign, ...other }) };
+      const lure = { ...asVersion1(sign), requestId: requestIdsOf({ ...sign, ...other })[0] };
       const envelope = signers[0]!.seal(proposalDomain(cluster), encode(lure));
       expect(() => openProposal(envelope, cluster)).toThrow(/request ID does not match/);
     }
   });
 
-  it('has the same ids as in the first release', () => {
-    expect([signProposal(sign, signers[0]!).sid, sign.requestId]).toEqual([
+  it('of version 1 is read as a list of one item, with the ids of the first release', () => {
+    const envelope = signers[0]!.seal(proposalDomain(cluster), encode(asVersion1(sign)));
+    const { sid, proposal } = openProposal(envelope, cluster);
+    expect(proposal).toEqual({ ...sign, v: 1, detailsHash: undefined });
+    expect([sid, ...requestIdsOf(proposal as SignProposal)]).toEqual([
       'e6e95ef017654cf1e3b4833a1a6a81132aa77431fa151fd070b5f82b6ae0824f',
       'd48f67a02cfdf1814273fedf4da701302f141ca1504a5addb121c3706afeb63c',
     ]);
+  });
+
+  it.each([
+    ['ed25519', 2, 64],
+    ['ed25519', 16, 8],
+    ['ecdsa-p256', 2, LIMITS.ecdsaItemsPerSession],
+  ] as const)('for a %s key with threshold %i has 1 to %i items', (suite, threshold, most) => {
+    const options = suite === 'ed25519' ? {} : { ecdsa: { hash: 'sha256', path: [] } as const };
+    const withItems = (length: number) => () => {
+      const items = Array.from({ length }, (_, i) => ({ ...item(i), ...options }));
+      return signProposal({ ...sign, suite, threshold, items }, signers[0]!);
+    };
+    expect(withItems(most)).not.toThrow();
+    for (const length of [0, most + 1])
+      expect(withItems(length)).toThrow(expect.objectContaining({ code: 'BAD_MESSAGE' }));
   });
 
   it('is rejected if another peer signed it or it is for another cluster', () => {
@@ -107,7 +136,7 @@ describe('a proposal', () => {
     expect(() => openProposal(envelope, 'cd'.repeat(32) as ClusterId)).toThrow(
       /invalid message signature/,
     );
-    const foreign = named({ ...sign, clusterId: 'cd'.repeat(32) as ClusterId });
+    const foreign = { ...sign, clusterId: 'cd'.repeat(32) as ClusterId };
     const crossed = signers[0]!.seal(proposalDomain(cluster), encode(foreign));
     expect(() => openProposal(crossed, cluster)).toThrow(/for a different cluster/);
     expect(() => signProposal(sign, signers[1]!)).toThrow(/cannot sign a proposal on behalf of/);

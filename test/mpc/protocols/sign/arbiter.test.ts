@@ -9,6 +9,8 @@ import {
   type RequestId,
   type SessionId,
 } from '../../../../src/base/brands.ts';
+import type { Clock } from '../../../../src/base/ports.ts';
+import { Arbitration } from '../../../../src/mpc/protocols/sign/arbiter.ts';
 import {
   type ArbiterInput,
   type ArbiterState,
@@ -16,9 +18,9 @@ import {
   type Supersession,
   stepArbiter,
 } from '../../../../src/mpc/protocols/sign/machine/arbiter.ts';
+import type { SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
 
 const sid = (n: number): SessionId => n.toString(16).padStart(64, '0') as SessionId;
-const request = (n: number): RequestId => n.toString(16).padStart(64, 'e') as RequestId;
 
 const LEASE_MS = 500;
 const coordinator = (n: number): PeerId => `coordinator ${n}` as PeerId;
@@ -28,9 +30,9 @@ function testArbiter() {
   let state: ArbiterState = NO_SESSIONS;
   const decided = new Map<SessionId, Supersession | undefined>();
   let recheckMs: number | undefined;
-  const feed = (type: ArbiterInput['type'], n: number, now = 0, r = 1, d = 1): void => {
+  const feed = (type: ArbiterInput['type'], n: number, now = 0, d = 1): void => {
     const lease = { coordinator: coordinator(d), leaseMs: LEASE_MS };
-    const where = { requestId: request(r), sid: sid(n), now: millis(now) };
+    const where = { sid: sid(n), now: millis(now) };
     const step = stepArbiter(state, { type, ...lease, ...where });
     ({ state, recheckMs } = step);
     if (type === 'opened' && !decided.has(sid(n))) decided.set(sid(n), undefined);
@@ -38,7 +40,7 @@ function testArbiter() {
     for (const { sid: ruled, supersession } of step.decisions) decided.set(ruled, supersession);
   };
   const by = (n: number): SessionId | undefined => decided.get(sid(n))?.by;
-  return { feed, told: decided, by, recheck: () => recheckMs, size: () => state.size };
+  return { feed, told: decided, by, recheck: () => recheckMs, size: () => state.length };
 }
 
 describe('the arbiter', () => {
@@ -61,7 +63,7 @@ describe('the arbiter', () => {
   });
 
   it('S3: prefers the newest key epoch, because its holders join no older session', () => {
-    const ask = { type: 'opened', requestId: request(1), now: millis(0) } as const;
+    const ask = { type: 'opened', now: millis(0) } as const;
     const old = stepArbiter(NO_SESSIONS, { ...ask, sid: sid(1) });
     const { decisions: rulings } = stepArbiter(old.state, { ...ask, sid: sid(2), epoch: 2 });
     expect(rulings).toEqual([{ sid: sid(1), supersession: { by: sid(2), leased: false } }]);
@@ -104,7 +106,7 @@ describe('the arbiter', () => {
     // A second share does not renew a lease, but another coordinator gets its own.
     feed('released', 5, 400);
     expect(recheck()).toBe(LEASE_MS - 300);
-    feed('released', 5, 450, 1, 2);
+    feed('released', 5, 450, 2);
     expect(recheck()).toBe(LEASE_MS);
     feed('tick', 5, 100 + LEASE_MS);
     expect(by(3)).toBe(sid(5));
@@ -130,17 +132,27 @@ describe('the arbiter', () => {
     feed('opened', 5, 0);
     feed('released', 5, 0);
     feed('opened', 3, 10);
-    feed('gone', 3, 20, 1, 2);
+    feed('gone', 3, 20, 2);
     expect(by(3)).toBe(sid(5));
-    feed('gone', 3, 30, 1, 1);
+    feed('gone', 3, 30, 1);
     expect(by(5)).toBe(sid(3));
   });
 
   it('arbitrates each request separately', () => {
-    const { feed, told: decided } = testArbiter();
-    feed('opened', 5, 0, 1);
-    feed('opened', 3, 0, 2);
-    expect([...decided.values()]).toEqual([undefined, undefined]);
+    const rulings: unknown[] = [];
+    const clock = { now: () => millis(0) } as Clock;
+    const arbitration = new Arbitration(clock, (...ruling) => void rulings.push(ruling));
+    const open = (n: number, request: string): void => {
+      const signed = { sid: sid(n), proposal: { keyEpoch: 0 } } as SignedProposal<SignProposal>;
+      arbitration.step({ type: 'opened' }, request as RequestId, signed);
+    };
+    open(5, 'first');
+    open(3, 'second');
+    expect(rulings).toEqual([]);
+    open(5, 'second');
+    expect(rulings).toEqual([
+      ['second', { sid: sid(5), supersession: { by: sid(3), leased: false } }],
+    ]);
   });
 
   it('runs exactly one session per request after any sequence of events', async () => {
@@ -159,7 +171,7 @@ describe('the arbiter', () => {
         let now = 0;
         for (const { type, n, d, wait } of list) {
           now += wait;
-          feed(type, n, now, 1, d);
+          feed(type, n, now, d);
           const running = [...decided].filter(([, supersession]) => supersession === undefined);
           expect(running.length).toBe(decided.size === 0 ? 0 : 1);
           for (const supersession of decided.values()) {

@@ -6,7 +6,10 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import { type MessageOf, packResult } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
+import {
+  type MessageOf,
+  packResults,
+} from '../../../../src/mpc/protocols/sign/machine/messages.ts';
 import { signResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import { scalarBytes } from '../../../support/toy-suite.ts';
@@ -386,7 +389,7 @@ describe('a faulty holder', () => {
     (name, more) => {
       const net = realNet(name, 2, 3, more);
       const [coordinator] = net.dealt.key.parties.map(({ peerId }) => peerId) as [PeerId];
-      const signed = net.proposal(coordinator, message, { frost: { path: [0, 7] } });
+      const signed = net.proposal(coordinator, message, { options: () => ({ path: [0, 7] }) });
       let packaged: Uint8Array | undefined;
       let victim: PeerId | undefined;
       net.wire = (sent) => {
@@ -427,7 +430,7 @@ describe('a faulty holder', () => {
     const { key } = net.dealt;
     net.wire = () => [];
     net.run(1);
-    const { messageHash, requestId } = net.proposal(peer(1), message).proposal;
+    const { messageHash, requestId } = net.machine(peer(3), sid).state.session.start.items[0]!;
     expect(requestId).toBe(requestIdOf({ clusterId: CLUSTER, messageHash, ...key }));
     const record = signResult(
       {
@@ -445,7 +448,7 @@ describe('a faulty holder', () => {
       },
       toySigner(peer(2)),
     );
-    net.inject(peer(2), peer(3), sid, packResult(record));
+    net.inject(peer(2), peer(3), sid, packResults([record])[0]!);
     expect(net.outcomes(peer(3), sid)).toEqual([]);
     expect(net.machine(peer(3), sid).ignored.at(-1)?.reason).toContain('verification failed');
   });

@@ -155,8 +155,8 @@ describe('an ended session', () => {
     net.input(peer(2), sid, { type: 'timer', name: 'coordinator' });
     net.input(peer(2), sid, { type: 'cancel', by: peer(1), reason: 'too late' });
     net.input(peer(2), sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' });
-    net.input(peer(2), sid, { type: 'superseded', by: sid, leased: false });
-    net.input(peer(2), sid, { type: 'resumed' });
+    net.input(peer(2), sid, { type: 'superseded', item: 0, by: sid, leased: false });
+    net.input(peer(2), sid, { type: 'resumed', item: 0 });
     for (const { to, envelope, from } of [...net.sent]) {
       if (to === peer(2)) net.inject(from, to, sid, envelope);
     }

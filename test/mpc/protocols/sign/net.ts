@@ -12,6 +12,7 @@ import type {
   KeyId,
   Millis,
   PeerId,
+  RequestId,
   SessionId,
 } from '../../../../src/base/brands.ts';
 import { equalBytes, sha256, taggedHash, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -20,20 +21,21 @@ import type { OpenedEnvelope } from '../../../../src/base/envelope.ts';
 import { BzzzError } from '../../../../src/base/errors.ts';
 import type { Random, Signer } from '../../../../src/base/ports.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
-import { signProposal } from '../../../../src/mpc/proposal.ts';
+import { requestIdsOf, signProposal } from '../../../../src/mpc/proposal.ts';
 import {
   type ArbiterEvent,
   type ArbiterState,
   NO_SESSIONS,
   stepArbiter,
 } from '../../../../src/mpc/protocols/sign/machine/arbiter.ts';
+import { requestOf } from '../../../../src/mpc/protocols/sign/machine/items.ts';
 import { openSigning, stepSigning } from '../../../../src/mpc/protocols/sign/machine/machine.ts';
 import {
   type MessageBody,
   openMessage,
   type SigningMessage,
   signMessage,
-  unpackResult,
+  unpackResults,
 } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
 import {
   SIGNING_TIMING,
@@ -47,9 +49,13 @@ import type {
   SigningState,
 } from '../../../../src/mpc/protocols/sign/machine/types.ts';
 import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
-import { requestIdOf } from '../../../../src/mpc/request-id.ts';
-import { optionsOf } from '../../../../src/mpc/signing-options.ts';
-import type { KeyInfo, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
+import { optionsOf, wireOptions } from '../../../../src/mpc/signing-options.ts';
+import type {
+  KeyInfo,
+  SignedProposal,
+  SigningOptions,
+  SignProposal,
+} from '../../../../src/mpc/types.ts';
 import type { FrostSuite, HashedMessage, KeyShare } from '../../../../src/threshold/types.ts';
 import { LinkModel, type NetworkConditions } from '../../../sim/link-model.ts';
 import type { Rng } from '../../../sim/random.ts';
@@ -138,8 +144,16 @@ export function toyKey(threshold: number, n: number, suite: FrostSuite): DealtKe
   return { key: keyInfo(threshold, n, suite, dealt), shares };
 }
 
-/** A decoded session message or a result record. */
-export type Decoded = SigningMessage | { readonly kind: 'result'; readonly record: Uint8Array };
+/** Returns the wire form of version 1, which has the fields of the only item. */
+export function asVersion1(proposal: SignProposal): SignProposal {
+  const { items, detailsHash: _none, ...session } = proposal;
+  const [requestId] = requestIdsOf(proposal);
+  return { ...session, ...items[0], v: 1, requestId } as unknown as SignProposal;
+}
+
+/** A decoded session message or result records. */
+export type Decoded =
+  SigningMessage | { readonly kind: 'result'; readonly records: readonly Uint8Array[] };
 
 /** Decides what a receiver gets for each sent message. Models faulty parties and networks. */
 export type Wire = (sent: {
@@ -192,10 +206,27 @@ export function hashedMessage(suite: FrostSuite, message: Uint8Array): HashedMes
   };
 }
 
+/** The message of a session's only item, or those of all its items. */
+type Messages = Uint8Array | readonly Uint8Array[];
+const listOf = (messages: Messages): readonly Uint8Array[] =>
+  messages instanceof Uint8Array ? [messages] : messages;
+
+export interface ProposalOptions extends Partial<SignProposal> {
+  readonly salt?: number;
+  /** Returns an item's hash and path. */
+  readonly options?: (item: number) => SigningOptions;
+}
+
 /** One session's machine on one node. */
 export interface Machine {
   state: SigningState;
   readonly outcomes: SigningOutcome[];
+  /** The outcomes of the items, in the order in which they were reported. */
+  readonly ended: {
+    readonly item: number;
+    readonly outcome: SigningOutcome;
+    readonly at: number;
+  }[];
   readonly events: { readonly kind: string; readonly data: Readonly<Record<string, unknown>> }[];
   readonly ignored: { readonly from: PeerId; readonly reason: string }[];
   readonly records: Uint8Array[];
@@ -207,7 +238,7 @@ interface Node {
   alive: boolean;
   boot: number;
   random: Random;
-  arbiter: ArbiterState;
+  readonly arbiters: Map<RequestId, ArbiterState>;
   readonly sessions: Map<SessionId, Machine>;
   /** Messages that arrived before their session's proposal. */
   readonly waiting: Map<SessionId, { readonly from: PeerId; readonly envelope: Uint8Array }[]>;
@@ -230,7 +261,7 @@ export class Net extends VirtualTime {
   timing: (peerId: PeerId) => SigningTiming = () => SIGNING_TIMING;
   /** The hashing passes made so far, with their node and group commitment. */
   readonly hashed: { readonly peerId: PeerId; readonly groupCommitment: string }[] = [];
-  readonly #messages = new Map<SessionId, Uint8Array>();
+  readonly #messages = new Map<SessionId, readonly Uint8Array[]>();
   readonly #options: NetOptions;
 
   constructor(options: NetOptions) {
@@ -265,7 +296,7 @@ export class Net extends VirtualTime {
       alive: true,
       boot: 1,
       random: testRandom(`${peerId} 1`),
-      arbiter: NO_SESSIONS,
+      arbiters: new Map(),
       sessions: new Map(),
       waiting: new Map(),
     };
@@ -275,81 +306,75 @@ export class Net extends VirtualTime {
 
   proposal(
     proposer: PeerId,
-    message: Uint8Array,
-    extra: Partial<SignProposal> & { readonly salt?: number } = {},
+    messages: Messages,
+    { salt = 0, options = () => ({ path: [] }), ...rest }: ProposalOptions = {},
   ): SignedProposal<SignProposal> {
-    const { key } = this.dealt;
-    const { salt = 0, ...rest } = extra;
-    const { keyId, suite, threshold, purpose } = key;
-    const messageHash = sha256(message);
+    const { keyId, suite, threshold, purpose } = this.dealt.key;
+    const items = listOf(messages).map((message, item) => ({
+      messageHash: sha256(message),
+      ...wireOptions(options(item)),
+    }));
+    const proposal: SignProposal = {
+      v: 2,
+      clusterId: CLUSTER,
+      proposer,
+      rosterEpoch: 1 as Epoch,
+      ttlMs: 60_000,
+      nonce: sha256(utf8Bytes(`nonce ${salt}`)).slice(0, 16),
+      kind: 'sign',
+      keyId,
+      keyEpoch: 0,
+      suite,
+      threshold,
+      purpose,
+      items,
+      detailsHash: new Uint8Array(32),
+      fresh: false,
+      ...rest,
+    };
     const signer = (this.#options.signerOf ?? toySigner)(proposer);
-    const request = { clusterId: CLUSTER, keyId, purpose, messageHash, ...rest };
-    return signProposal<SignProposal>(
-      {
-        v: 1,
-        clusterId: CLUSTER,
-        proposer,
-        rosterEpoch: 1 as Epoch,
-        ttlMs: 60_000,
-        nonce: sha256(utf8Bytes(`nonce ${salt}`)).slice(0, 16),
-        kind: 'sign',
-        keyId,
-        keyEpoch: 0,
-        suite,
-        threshold,
-        purpose,
-        messageHash,
-        requestId: requestIdOf(request),
-        fresh: false,
-        ...rest,
-      },
-      signer,
-    );
+    return signProposal(proposal.v === 1 ? asVersion1(proposal) : proposal, signer);
   }
 
   /** Builds a node's inputs for a session. */
-  startOf(peerId: PeerId, signed: SignedProposal<SignProposal>, message: Uint8Array): SigningStart {
-    const share = this.dealt.shares.get(peerId);
+  startOf(peerId: PeerId, signed: SignedProposal<SignProposal>, messages: Messages): SigningStart {
+    const { key, shares } = this.dealt;
+    const share = shares.get(peerId);
     const { boot } = this.node(peerId);
-    this.#messages.set(signed.sid, message);
-    return {
-      signed,
-      ...hashRequest(
-        this.dealt.key,
-        {
-          message:
-            this.#options.hashMs === undefined ? message : hashedMessage(this.suite, message),
-          options: optionsOf(signed.proposal),
-        },
-        CLUSTER,
-      ),
-      boot,
-      ...(share === undefined ? {} : { share }),
-    };
+    this.#messages.set(signed.sid, listOf(messages));
+    const items = listOf(messages).map((bytes, item) => {
+      const message = this.#options.hashMs === undefined ? bytes : hashedMessage(this.suite, bytes);
+      const options = optionsOf(signed.proposal.items[item] ?? {});
+      return hashRequest(key, { message, options }, CLUSTER);
+    });
+    return { signed, key, items, boot, ...(share === undefined ? {} : { share }) };
   }
 
   /** Opens a session on one node after a delay, as if the proposal had just arrived. */
   begin(
     peerId: PeerId,
     signed: SignedProposal<SignProposal>,
-    message: Uint8Array,
+    messages: Messages,
     delayMs = 0,
     extra: Partial<SigningStart> = {},
   ): void {
     this.at(delayMs, () => {
       const node = this.node(peerId);
       if (!node.alive || node.sessions.has(signed.sid)) return;
-      const start = { ...this.startOf(peerId, signed, message), ...extra };
+      const start = { ...this.startOf(peerId, signed, messages), ...extra };
       const machine: Machine = {
         state: openSigning(start, this.deps(peerId)),
         outcomes: [],
+        ended: [],
         events: [],
         ignored: [],
         records: [],
         timers: new Timers(this),
       };
       node.sessions.set(signed.sid, machine);
-      if (!signed.proposal.fresh) this.#arbitrate(node, { type: 'opened' }, signed.sid);
+      for (const item of machine.state.session.items)
+        if (!start.pending?.includes(item))
+          this.#arbitrate(node, { type: 'opened' }, signed.sid, item);
       this.input(peerId, signed.sid, { type: 'start' });
       for (const { from, envelope } of node.waiting.get(signed.sid) ?? []) {
         this.input(peerId, signed.sid, { type: 'message', from, envelope });
@@ -358,12 +383,18 @@ export class Net extends VirtualTime {
   }
 
   /** Opens a session on its proposer and all holders. */
-  beginAll(signed: SignedProposal<SignProposal>, message: Uint8Array, delayMs = 1): void {
+  beginAll(signed: SignedProposal<SignProposal>, messages: Messages, delayMs = 1): void {
     const { proposer } = signed.proposal;
-    this.begin(proposer, signed, message);
+    this.begin(proposer, signed, messages);
     for (const { peerId } of this.dealt.key.parties) {
-      if (peerId !== proposer) this.begin(peerId, signed, message, delayMs);
+      if (peerId !== proposer) this.begin(peerId, signed, messages, delayMs);
     }
+  }
+
+  /** Admits items that were pending on a node. */
+  admit(peerId: PeerId, sid: SessionId, items: readonly number[]): void {
+    for (const item of items) this.#arbitrate(this.node(peerId), { type: 'opened' }, sid, item);
+    this.input(peerId, sid, { type: 'admitted', items });
   }
 
   machine(peerId: PeerId, sid: SessionId): Machine {
@@ -408,7 +439,7 @@ export class Net extends VirtualTime {
     node.alive = true;
     node.boot++;
     node.random = testRandom(`${peerId} ${node.boot}`);
-    node.arbiter = NO_SESSIONS;
+    node.arbiters.clear();
     node.sessions.clear();
     node.waiting.clear();
   }
@@ -449,9 +480,9 @@ export class Net extends VirtualTime {
         case 'challenge': {
           const { groupCommitment } = effect;
           this.hashed.push({ peerId, groupCommitment: toHex(groupCommitment) });
-          const { publicKey } = machine.state.session.start.derived;
+          const { publicKey } = requestOf(machine.state.session, 0).derived;
           const hash = streamingOf(this.suite).challenge(groupCommitment, publicKey);
-          hash.update(this.#messages.get(sid) ?? new Uint8Array());
+          hash.update(this.#messages.get(sid)?.[0] ?? new Uint8Array());
           const digest = hash.digest();
           this.at(this.#options.hashMs ?? 0, () => {
             const goesOn = node.sessions.get(sid) === machine;
@@ -460,7 +491,7 @@ export class Net extends VirtualTime {
           break;
         }
         case 'released':
-          this.#arbitrate(node, effect, sid);
+          for (const item of effect.items) this.#arbitrate(node, effect, sid, item);
           break;
         case 'record':
           machine.records.push(effect.result.envelope);
@@ -468,9 +499,12 @@ export class Net extends VirtualTime {
         case 'ignored':
           machine.ignored.push(effect);
           break;
+        case 'itemDone':
+          machine.ended.push({ item: effect.item, outcome: effect.outcome, at: this.now });
+          this.#ended(node, sid, effect.item, effect.outcome);
+          break;
         case 'done':
           machine.outcomes.push(effect.outcome);
-          this.#ended(node, sid, effect.outcome);
           break;
       }
     }
@@ -491,8 +525,8 @@ export class Net extends VirtualTime {
   }
 
   decode(sid: SessionId, envelope: Uint8Array): Decoded {
-    const record = unpackResult(envelope);
-    return record === undefined ? this.open(sid, envelope).message : { kind: 'result', record };
+    const records = unpackResults(envelope);
+    return records === undefined ? this.open(sid, envelope).message : { kind: 'result', records };
   }
 
   #send(from: PeerId, to: PeerId, sid: SessionId, envelope: Uint8Array): void {
@@ -517,48 +551,42 @@ export class Net extends VirtualTime {
     }
   }
 
-  #arbitrate(node: Node, what: ArbiterEvent, sid: SessionId): void {
-    const requestId = this.#requestOf(node, sid);
+  #arbitrate(node: Node, what: ArbiterEvent, sid: SessionId, item: number): void {
+    const requestId = this.#requestOf(node, sid, item);
     if (requestId === undefined) return;
+    const before = node.arbiters.get(requestId) ?? NO_SESSIONS;
     const now = this.now as Millis;
-    const {
-      state,
-      decisions: rulings,
-      recheckMs,
-    } = stepArbiter(node.arbiter, {
-      ...what,
-      requestId,
-      sid,
-      now,
-    });
-    node.arbiter = state;
+    const { state, decisions, recheckMs } = stepArbiter(before, { ...what, sid, now });
+    node.arbiters.set(requestId, state);
     if (recheckMs !== undefined) {
-      this.at(recheckMs, () => node.alive && this.#arbitrate(node, { type: 'tick' }, sid));
+      this.at(recheckMs, () => node.alive && this.#arbitrate(node, { type: 'tick' }, sid, item));
     }
-    for (const { sid: ruled, supersession: standBack } of rulings) {
-      const input =
-        standBack === undefined
-          ? { type: 'resumed' as const }
-          : { type: 'superseded' as const, ...standBack };
+    for (const { sid: ruled, supersession } of decisions) {
+      const item = node.sessions.get(ruled)?.state.session.itemOf.get(requestId);
+      if (item === undefined) continue;
+      const input: SigningInput = supersession
+        ? { type: 'superseded', item, ...supersession }
+        : { type: 'resumed', item };
       this.input(node.peerId, ruled, input);
     }
   }
 
-  #requestOf(node: Node, sid: SessionId) {
-    const proposal = node.sessions.get(sid)?.state.session.start.signed.proposal;
-    return proposal === undefined || proposal.fresh ? undefined : proposal.requestId;
+  /** Returns an item's request id, unless its session makes fresh signatures. */
+  #requestOf(node: Node, sid: SessionId, item: number): RequestId | undefined {
+    const start = node.sessions.get(sid)?.state.session.start;
+    return start?.signed.proposal.fresh ? undefined : start?.items[item]?.requestId;
   }
 
-  #ended(node: Node, sid: SessionId, outcome: SigningOutcome): void {
-    const requestId = this.#requestOf(node, sid);
+  #ended(node: Node, sid: SessionId, item: number, outcome: SigningOutcome): void {
+    const requestId = this.#requestOf(node, sid, item);
     if (requestId === undefined) return;
-    this.#arbitrate(node, { type: 'ended' }, sid);
+    this.#arbitrate(node, { type: 'ended' }, sid, item);
     if (outcome.state !== 'completed') return;
-    for (const [other, machine] of node.sessions) {
-      const open = machine.state.phase !== 'completed';
-      if (other !== sid && open && this.#requestOf(node, other) === requestId) {
-        this.input(node.peerId, other, { type: 'result', record: outcome.record });
-      }
+    for (const [other, { state }] of node.sessions) {
+      const equal = state.session.itemOf.get(requestId);
+      if (other === sid || equal === undefined || state.items[equal]?.result) continue;
+      if (this.#requestOf(node, other, equal) !== undefined)
+        this.input(node.peerId, other, { type: 'result', records: [outcome.record] });
     }
   }
 }

@@ -41,7 +41,7 @@ describe('N1: the nonce store', () => {
   it('returns a pair only once, and only for its coordinator, key and epoch', () => {
     const { store } = makeStore();
     const one = pair();
-    const seq = store.add(keyEpoch(), peer(1), 1, one);
+    const seq = store.add(keyEpoch(), peer(1), 1, [one]);
     expect(store.take(keyEpoch(), peer(2), seq)).toBeUndefined();
     expect(store.take(keyEpoch(2), peer(1), seq)).toBeUndefined();
     expect(store.take(keyEpoch(1, 1), peer(1), seq)).toBeUndefined();
@@ -52,9 +52,9 @@ describe('N1: the nonce store', () => {
 
   it('never reuses a sequence number, even after all pairs were wiped', () => {
     const { store } = makeStore();
-    const seqs = [1, 2, 1].map((n) => store.add(keyEpoch(n), peer(n), 1, pair()));
+    const seqs = [1, 2, 1].map((n) => store.add(keyEpoch(n), peer(n), 1, [pair()]));
     store.clear();
-    seqs.push(store.add(keyEpoch(), peer(1), 1, pair()));
+    seqs.push(store.add(keyEpoch(), peer(1), 1, [pair()]));
     expect(seqs).toEqual([1, 2, 3, 4]);
     for (const seq of [1, 2, 3]) expect(store.take(keyEpoch(), peer(1), seq)).toBeUndefined();
   });
@@ -62,17 +62,17 @@ describe('N1: the nonce store', () => {
   it('wipes the pairs of a coordinator that restarted', () => {
     const { store, wiped } = makeStore();
     const old = pair();
-    const seq = store.add(keyEpoch(), peer(1), 1, old);
-    store.add(keyEpoch(), peer(1), 2, pair());
+    const seq = store.add(keyEpoch(), peer(1), 1, [old]);
+    store.add(keyEpoch(), peer(1), 2, [pair()]);
     expect(wiped).toEqual([old]);
     expect(store.take(keyEpoch(), peer(1), seq)).toBeUndefined();
   });
 
   it('P3: wipes the oldest pairs and lists when it is full', () => {
     const { store, wiped } = makeStore();
-    for (let i = 0; i < 10; i++) store.add(keyEpoch(), peer(1), 1, pair());
+    for (let i = 0; i < 10; i++) store.add(keyEpoch(), peer(1), 1, [pair()]);
     expect([store.size, wiped.length]).toEqual([4, 6]);
-    for (let n = 2; n <= 4; n++) store.add(keyEpoch(n), peer(1), 1, pair());
+    for (let n = 2; n <= 4; n++) store.add(keyEpoch(n), peer(1), 1, [pair()]);
     expect([store.size, wiped.length]).toEqual([3, 10]);
     store.prune(({ keyId }) => keyId === keyEpoch(3).keyId);
     expect([store.size, wiped.length]).toEqual([2, 11]);
@@ -100,8 +100,8 @@ describe('the commitment pool', () => {
       [7].map((seq) => pooled(2, seq)),
     );
     const all = new Map([1, 2, 3].map((n) => [peer(n), 0]));
-    const draw = (count: number) =>
-      pool.draw(keyEpoch(), peer(3), all, count)?.map(({ index, seq }) => [index, seq]);
+    const draw = (threshold: number) =>
+      pool.draw(keyEpoch(), peer(3), all, threshold, 1)?.map(([{ index, seq }]) => [index, seq]);
     expect(draw(4)).toBeUndefined();
     expect(draw(2)).toEqual([
       [1, 1],

@@ -30,9 +30,9 @@ export class Pools {
     const keyEpoch = { keyId: net.dealt.key.keyId, epoch: net.dealt.key.epoch };
     const { store, pool } = this.of(net, peerId);
     return {
-      draw: (usable) => {
+      draw: (usable, count) => {
         const up = new Map(usable.flatMap((one) => (net.node(one).alive ? [[one, 0]] : [])));
-        return pool.draw(keyEpoch, peerId, up, net.dealt.key.threshold);
+        return pool.draw(keyEpoch, peerId, up, net.dealt.key.threshold, count);
       },
       take: (coordinator, seq) => store.take(keyEpoch, coordinator, seq),
       lost: (holder) => {
@@ -71,7 +71,7 @@ export class Pools {
       const { store } = this.of(net, holder);
       const pairs = Array.from({ length: count }, () => {
         const pair = net.suite.commit(share, node.random);
-        const seq = store.add(keyEpoch, coordinator, net.node(coordinator).boot, pair);
+        const seq = store.add(keyEpoch, coordinator, net.node(coordinator).boot, [pair]);
         return { ...pair.commitment, author: holder, holderBoot: node.boot, seq };
       });
       this.of(net, coordinator).pool.add(keyEpoch, holder, pairs);

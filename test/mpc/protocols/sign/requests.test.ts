@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
-import { packResult } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
+import { packResults } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
 import { chooseResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
 import { createRng } from '../../../sim/random.ts';
 import { CLUSTER, Net, peer, toyOpen } from './net.ts';
@@ -88,10 +88,10 @@ describe('two nodes that make the same request concurrently', () => {
       const there = net.completion(peer(4), b.sid);
       expect(toHex(here.result.signature)).not.toBe(toHex(there.result.signature));
       // After the partition heals, each machine gets the other result and keeps the smaller CID.
-      net.input(peer(1), a.sid, { type: 'result', record: there.record });
-      net.input(peer(4), b.sid, { type: 'result', record: here.record });
+      net.input(peer(1), a.sid, { type: 'result', records: [there.record] });
+      net.input(peer(4), b.sid, { type: 'result', records: [here.record] });
       const states = [net.machine(peer(1), a.sid).state, net.machine(peer(4), b.sid).state];
-      const kept = states.map(({ result }) => result && toHex(result.record.signature));
+      const kept = states.map(({ items }) => toHex(items[0]!.result!.record.signature));
       expect(kept).toEqual([answer(net), answer(net)]);
     }
   });
@@ -119,7 +119,7 @@ describe('a superseded session', () => {
     const { proposer } = low.proposal;
     for (const one of ALL) {
       expect(net.outcomes(one, high.sid)).toEqual([]);
-      expect(net.machine(one, high.sid).state.supersededBy).toBe(low.sid);
+      expect(net.machine(one, high.sid).state.items[0]?.supersession?.by).toBe(low.sid);
     }
     net.input(proposer, low.sid, { type: 'cancel', by: proposer, reason: 'changed my mind' });
     net.run();
@@ -139,7 +139,7 @@ describe('a superseded session', () => {
     const by = '0'.repeat(64) as SessionId;
     net.beforeStep = (_, id, input) => {
       if (input.type === 'signOwn')
-        net.input(id, signed.sid, { type: 'superseded', by, leased: false });
+        net.input(id, signed.sid, { type: 'superseded', item: 0, by, leased: false });
     };
     net.beginAll(signed, message);
     net.run(100);
@@ -155,11 +155,13 @@ describe('a superseded session', () => {
     const signed = net.proposal(peer(1), message);
     net.beginAll(signed, message, 0);
     const by = '1'.repeat(64) as SessionId;
-    net.at(0, () => net.input(peer(2), signed.sid, { type: 'superseded', by, leased: false }));
+    net.at(0, () =>
+      net.input(peer(2), signed.sid, { type: 'superseded', item: 0, by, leased: false }),
+    );
     net.run();
     const { ignored, state } = net.machine(peer(1), signed.sid);
     expect(ignored.some(({ from, reason }) => from === peer(2) && reason.includes(by))).toBe(true);
-    expect(state.refused.size).toBe(0);
+    expect(state.items[0]?.refused.size).toBe(0);
     expect(net.completion(peer(1), signed.sid).result.signers).toEqual([peer(1), peer(3)]);
   });
 });
@@ -176,7 +178,7 @@ describe('a request that already has a result', () => {
     // One holder knows the result, but the proposer does not.
     net.wire = ({ from, envelope }) => (from === peer(9) ? [] : [{ envelope, delayMs: 1 }]);
     net.begin(peer(9), later, message);
-    net.begin(peer(2), later, message, 0, { result: record });
+    net.begin(peer(2), later, message, 0, { results: [record] });
     net.run();
     expect(net.completion(peer(9), later.sid).result.signature).toEqual(result.signature);
     expect(net.completion(peer(2), later.sid).result.sid).toBe(first.sid);
@@ -198,7 +200,7 @@ describe('a request that already has a result', () => {
     net.wire = ({ envelope, message: { kind } }) => {
       return kind === 'commitment' ? [] : [{ envelope, delayMs: 1 }];
     };
-    net.begin(peer(2), later, message, 0, { result: record });
+    net.begin(peer(2), later, message, 0, { results: [record] });
     net.beginAll(later, message);
     net.run(20);
     for (const one of ALL) net.completion(one, later.sid);
@@ -212,7 +214,7 @@ describe('a request that already has a result', () => {
     const old = net.completion(peer(1), first.sid);
     const fresh = net.proposal(peer(1), message, { salt: 1, fresh: true });
     const other = net.proposal(peer(2), message, { salt: 2, fresh: true });
-    net.begin(peer(3), fresh, message, 0, { result: old.record });
+    net.begin(peer(3), fresh, message, 0, { results: [old.record] });
     net.beginAll(fresh, message);
     net.beginAll(other, message);
     net.run();
@@ -248,7 +250,7 @@ describe('a late result', () => {
     net.run();
     expect(net.outcomes(peer(5), signed.sid).map(({ state }) => state)).toEqual([end]);
     const { record } = net.completion(peer(1), signed.sid);
-    const late = packResult(record);
+    const late = packResults([record])[0]!;
     net.inject(peer(2), peer(5), signed.sid, late);
     expect(net.outcomes(peer(5), signed.sid).map(({ state }) => state)).toEqual([end, 'completed']);
     // A duplicate changes nothing.

@@ -4,6 +4,7 @@ import type { ClusterId, KeyId, PeerId, RequestId } from '../../../../src/base/b
 import { sha256, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { contentCid, encode } from '../../../../src/base/codec.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
+import { requestIdsOf } from '../../../../src/mpc/proposal.ts';
 import { openSigning, stepSigning } from '../../../../src/mpc/protocols/sign/machine/machine.ts';
 import {
   chooseResult,
@@ -85,7 +86,7 @@ describe('a result', () => {
     const result = verifyResult(openResult(envelope, CLUSTER, toyOpen), context);
     expect(toSignatureResult(result)).toEqual({
       keyId: context.key.keyId,
-      requestId: signed.proposal.requestId,
+      requestId: requestIdsOf(signed.proposal)[0],
       sid: signed.sid,
       signature: record.signature,
       messageHash: sha256(message),
@@ -123,7 +124,7 @@ describe('a result', () => {
     const end = (epochs: readonly KeyInfo[]) => {
       const deps = { ...net.deps(peer(1)), epochs: () => epochs };
       const { state } = stepSigning(openSigning(start, deps), { type: 'start' }, deps);
-      return stepSigning(state, { type: 'result', record }, deps).state.phase;
+      return stepSigning(state, { type: 'result', records: [record] }, deps).state.phase;
     };
     expect(end([later, context.key])).toBe('completed');
     expect(end([context.key])).toBe('running');
@@ -146,11 +147,12 @@ describe('a result', () => {
     const key = { ...context.key, epoch: 1, parties: [second!, third!, fourth] };
     const fresh = net.proposal(peer(2), message, { fresh: true, keyEpoch: 1 });
     const deps = { ...net.deps(peer(2)), epochs: () => [key, context.key] };
-    const start = { ...net.startOf(peer(2), fresh, message), key };
+    const items = [hashRequest(key, { message }, CLUSTER)];
+    const start = { ...net.startOf(peer(2), fresh, message), key, items };
     const { state } = stepSigning(openSigning(start, deps), { type: 'start' }, deps);
     const end = (change: Partial<ResultRecord>, author: PeerId) => {
       const signedAgain = seal({ sid: fresh.sid, ...change }, author);
-      return stepSigning(state, { type: 'result', record: signedAgain }, deps).state.phase;
+      return stepSigning(state, { type: 'result', records: [signedAgain] }, deps).state.phase;
     };
     // Wrap the old signature in a new record that claims to be from this session.
     expect(end({}, peer(1))).toBe('running');

@@ -30,10 +30,10 @@ interface Case {
 }
 
 /** Returns a node's result from any of its sessions. */
-function resultOf(net: Net, one: PeerId): { readonly result?: Uint8Array } {
+function resultOf(net: Net, one: PeerId): { readonly results?: readonly Uint8Array[] } {
   const all = [...net.node(one).sessions.values()].flatMap(({ outcomes }) => outcomes);
   const found = all.find((end) => end.state === 'completed');
-  return found?.state === 'completed' ? { result: found.record } : {};
+  return found?.state === 'completed' ? { results: [found.record] } : {};
 }
 
 /** Opens a session like the real shell does, passing in the node's result if it has one. */

@@ -6,15 +6,20 @@ import {
   type CommittedNonces,
   SessionNonces,
 } from '../../../../src/mpc/protocols/sign/machine/session-nonces.ts';
+import type { TakenPair } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
 import { peer } from './net.ts';
+
+const pair = (): TakenPair => ({
+  nonces: { secret: 'nonces' },
+  commitment: { index: 1, hiding: new Uint8Array(32), binding: new Uint8Array(32) },
+});
 
 function make() {
   const wiped: unknown[] = [];
   const store = new SessionNonces((nonces) => void wiped.push(nonces));
   const entry = (coordinator: number, counter: number, boot = 1): CommittedNonces => ({
     slot: { coordinator: peer(coordinator), boot, counter },
-    nonces: { secret: 'nonces' },
-    commitment: { index: 1, hiding: new Uint8Array(32), binding: new Uint8Array(32) },
+    pairs: new Map([[0, pair()]]),
     envelope: Uint8Array.of(coordinator, counter),
   });
   return { vault: store, wiped, entry };
@@ -25,7 +30,7 @@ describe('SessionNonces', () => {
     const { vault: store, entry } = make();
     const one = entry(1, 1);
     store.put(one);
-    expect(store.take(one.slot)).toBe(one);
+    expect(store.take(one.slot)).toBe(one.pairs);
     expect(store.take(one.slot)).toBeUndefined();
     expect(store.commitmentFor(one.slot)).toBeUndefined();
   });
@@ -60,7 +65,7 @@ describe('SessionNonces', () => {
     const { vault: store, wiped, entry } = make();
     const [one, two, other] = [entry(1, 1), entry(1, 2), entry(2, 1)];
     for (const each of [one, other, two]) store.put(each);
-    expect(wiped).toEqual([one.nonces]);
+    expect(wiped).toEqual([one.pairs.get(0)?.nonces]);
     expect(store.take(one.slot)).toBeUndefined();
     store.wipe();
     expect(wiped).toHaveLength(3);

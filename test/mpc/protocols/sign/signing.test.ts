@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
+import { requestIdsOf } from '../../../../src/mpc/proposal.ts';
 import { rankHolders } from '../../../../src/mpc/protocols/sign/machine/rank.ts';
 import { openResult, verifyResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
 import { CLUSTER, Net, peer, toyOpen } from './net.ts';
@@ -134,7 +135,7 @@ describe('a signing session', () => {
     const net = new Net({ threshold: 3, n: 5 });
     const orders = new Set<string>();
     for (let i = 0; i < 20; i++) {
-      const { requestId } = net.proposal(peer(1), utf8Bytes(`message ${i}`)).proposal;
+      const requestId = requestIdsOf(net.proposal(peer(1), utf8Bytes(`message ${i}`)).proposal)[0]!;
       const order = rankHolders(requestId, peer(1), holders);
       expect([...order].sort()).toEqual(holders.slice(1).sort());
       expect(rankHolders(requestId, peer(1), [...holders].reverse())).toEqual(order);

@@ -58,7 +58,13 @@ function signaturesFor(seed: number, { n, threshold, pooled, longestMs }: Case):
     net.at(delayMs, () => {
       const ends = [...net.node(one).sessions.values()].flatMap(({ outcomes }) => outcomes);
       const end = ends.find(({ state }) => state === 'completed');
-      net.begin(one, signed, message, 0, end?.state === 'completed' ? { result: end.record } : {});
+      net.begin(
+        one,
+        signed,
+        message,
+        0,
+        end?.state === 'completed' ? { results: [end.record] } : {},
+      );
     });
   };
   const dead = peer(1);

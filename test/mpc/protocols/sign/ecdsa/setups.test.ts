@@ -32,7 +32,7 @@ describe('OT setups', { timeout: 120_000 }, () => {
 
   const portAt = (node: TestNode) => setupsOf(node).portFor(keyAt(node));
   const borrow = () => {
-    const loan = must(portAt(a).borrow(a.peerId, [b.peerId]));
+    const loan = must(portAt(a).borrow(a.peerId, [b.peerId], 1));
     return { loan, setup: must(loan.setups.get(b.peerId)) };
   };
   const sendOffer = (from: TestNode, offer = new Uint8Array(OFFER_BYTES)) =>
@@ -142,7 +142,7 @@ describe('OT setups', { timeout: 120_000 }, () => {
     await sign(a);
     await allSetUp([a, b]);
     expect(setupId(a, b)).not.toBe(before);
-    expect(oldPort.borrow(a.peerId, [b.peerId])).toBeUndefined();
+    expect(oldPort.borrow(a.peerId, [b.peerId], 1)).toBeUndefined();
     expect(setup.isUsable).toBe(true);
     loan.release();
     expect(setup.isUsable).toBe(false);
@@ -173,7 +173,7 @@ describe('OT setups', { timeout: 120_000 }, () => {
     loan.release();
     const port = setupsOf(a).portFor(restless);
     expect(port.peers(a.peerId)).toEqual([]);
-    expect(port.borrow(a.peerId, [b.peerId])).toBeUndefined();
+    expect(port.borrow(a.peerId, [b.peerId], 1)).toBeUndefined();
     await until('the delayed renewal', () => !setup.isUsable, 20_000);
     await until('a setup for the changed key', () => port.peers(a.peerId).length > 0);
     await a.party.stopKey('restless');
@@ -181,7 +181,7 @@ describe('OT setups', { timeout: 120_000 }, () => {
 
   it('serve eight attempts of one coordinator at a time', () => {
     const loans = Array.from({ length: ATTEMPTS_PER_COORDINATOR }, () => borrow().loan);
-    expect(portAt(a).borrow(a.peerId, [b.peerId])).toBeUndefined();
+    expect(portAt(a).borrow(a.peerId, [b.peerId], 1)).toBeUndefined();
     expect(portAt(a).peers(b.peerId)).toEqual([b.peerId]);
     expect(setupsOf(a).runningAttempts).toBe(ATTEMPTS_PER_COORDINATOR);
     for (const loan of loans) loan.release();
