@@ -11,16 +11,14 @@ import { testClock } from '../../support/world.ts';
 const coordinator = 'a coordinator' as PeerId;
 
 /** Builds a stub proposal with only the fields that the arbiter reads. */
-const session = (n: number, request = 1): SignedProposal<SignProposal> =>
-  ({
-    sid: `${n}` as SessionId,
-    proposal: { fresh: false, requestId: `request ${request}` as RequestId },
-  }) as SignedProposal<SignProposal>;
+const session = (n: number): SignedProposal<SignProposal> =>
+  ({ sid: `${n}` as SessionId, proposal: { fresh: false } }) as SignedProposal<SignProposal>;
+const request = (n: number): RequestId => `request ${n}` as RequestId;
 
 function setUp() {
   const clock = testClock();
   const supersededBy = new Map<SessionId, SessionId | undefined>();
-  const arbiter = new Arbitration(clock, ({ sid, supersession: now }) =>
+  const arbiter = new Arbitration(clock, (_, { sid, supersession: now }) =>
     supersededBy.set(sid, now?.by),
   );
   return { arbiter, clock, supersededBy };
@@ -29,9 +27,9 @@ function setUp() {
 describe("a node's arbiter", () => {
   it('switches sessions when a lease expires', () => {
     const { arbiter, clock, supersededBy } = setUp();
-    arbiter.step({ type: 'opened' }, session(5));
-    arbiter.step({ type: 'released', coordinator, leaseMs: 300 }, session(5));
-    arbiter.step({ type: 'opened' }, session(3));
+    arbiter.step({ type: 'opened' }, request(1), session(5));
+    arbiter.step({ type: 'released', coordinator, leaseMs: 300 }, request(1), session(5));
+    arbiter.step({ type: 'opened' }, request(1), session(3));
     expect(supersededBy.get(session(3).sid)).toBe(session(5).sid);
     clock.advance(299);
     expect(supersededBy.get(session(3).sid)).toBe(session(5).sid);
@@ -43,11 +41,11 @@ describe("a node's arbiter", () => {
 
   it("ends a disconnected coordinator's leases in all requests", () => {
     const { arbiter, supersededBy } = setUp();
-    for (const request of [1, 2]) {
-      const [low, high] = [session(request, request), session(request + 5, request)];
-      arbiter.step({ type: 'opened' }, high);
-      arbiter.step({ type: 'released', coordinator, leaseMs: 300 }, high);
-      arbiter.step({ type: 'opened' }, low);
+    for (const n of [1, 2]) {
+      const [low, high] = [session(n), session(n + 5)];
+      arbiter.step({ type: 'opened' }, request(n), high);
+      arbiter.step({ type: 'released', coordinator, leaseMs: 300 }, request(n), high);
+      arbiter.step({ type: 'opened' }, request(n), low);
       expect(supersededBy.get(low.sid)).toBe(high.sid);
     }
     arbiter.onDisconnected('another' as PeerId);

@@ -100,12 +100,7 @@ it('is validated by every holder of a new key', async () => {
   };
   const plan = () => planKey(request, () => false, options, a.deps);
   const { proposal } = plan().signed;
-  const { body } = signPlan(
-    { ...proposal, allow: parseRules(['x509']) },
-    proposal.parties,
-    null,
-    a.deps,
-  );
+  const { body } = signPlan({ ...proposal, allow: parseRules(['x509']) }, proposal.parties, a.deps);
   expect(await propose(a, b, body)).toBe('BAD_REQUEST');
   expect(() =>
     checkKeygen({ ...proposal, imported: entryAt(a).key }, registry.policy, () => false),

@@ -5,7 +5,7 @@ import { serialsHash } from '../../../src/access/statements.ts';
 import { contributionEvents, type SignedContent } from '../../../src/audit/contributions.ts';
 import { type CaRule, caRefusal } from '../../../src/ca/types.ts';
 import { CA_CONFLICTS } from '../../../src/mpc/policy/authority.ts';
-import { checkSignRequest, planSignature } from '../../../src/mpc/protocols/sign/plan-signature.ts';
+import { checkSignRequest } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import type { SignCall } from '../../../src/mpc/protocols/sign/sign-large.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
 import { encodeName, FOR_SERVERS, leafCertificate } from '../../support/x509-bytes.ts';
@@ -13,7 +13,7 @@ import { ACME_RULE, authorityOf, ca, claimOf, MANUAL_RULE, start } from './ca-fi
 import { forever, type TestNode, until } from './cluster.ts';
 import { eventsOf, refusedBy } from './decryption-fixture.ts';
 import { addRemovedRule, converged, entryAt, key } from './key-fixture.ts';
-import { propose, running, signedFor } from './users-fixture.ts';
+import { planGroup, propose, running, signedFor, unverified } from './users-fixture.ts';
 
 const leaf = (name: string) =>
   leafCertificate({ subject: encodeName([['CN', name]]), extensions: [FOR_SERVERS] });
@@ -38,13 +38,7 @@ function plan(node: TestNode, call: Partial<SignCall> & { message?: Uint8Array }
     { ...info, requesters: [node.peerId] },
     context,
   );
-  const { body } = planSignature(
-    { ...checked, claim, fresh },
-    { bytes: undefined },
-    context.options,
-    node.deps,
-  );
-  return { ...body, ...(evidence && { evidence }) };
+  return planGroup(node, { ...checked, claim, fresh, evidence: unverified(evidence) }).body;
 }
 
 const refuse = (rule: CaRule) => () => Promise.reject(caRefusal(rule, 'no'));
@@ -96,6 +90,37 @@ describe('a request to a managed CA', () => {
 
   it('cannot be altered by a relay, and is stored after a takeover', async () => {
     const { a, b, c } = await start();
+    const body = plan(a, { claim: MAINTENANCE.claim });
+    const { details: _details, ...noDetails } = body;
+    for (const altered of [
+      noDetails,
+      { ...body, details: plan(a).details! },
+      { ...body, details: plan(a, { claim: REVOCATION.claim }).details! },
+      { ...body, messages: [ACME.message] },
+      { ...body, preimages: [ACME.message] },
+    ])
+      await expect(propose(c, b, altered)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    expect(await propose(c, b, { ...body, messages: [] })).toBe('ca');
+    expect(await propose(a, b, plan(a, { fresh: false }))).toBe('ca');
+    expect(authorityOf(b).steps).toEqual([]);
+    expect(await propose(a, b, body)).toBe('accepted');
+    await until('b has the signature', () => authorityOf(b).steps.includes('signed'));
+  });
+
+  it('cannot share a session with another request', async () => {
+    const { a, b } = await start();
+    const requests = [MANUAL.message, leaf('db.lab')].map((message) => {
+      const { allow: _rules, ...info } = entryAt(a).key;
+      const checked = checkSignRequest({ ...MANUAL, message }, info, a.party.kinds.sign.context);
+      return { ...checked, fresh: true };
+    });
+    expect(await propose(a, b, planGroup(a, ...requests).body)).toBe('ca');
+    expect(authorityOf(b).steps).toEqual([]);
+  });
+
+  it('cannot be altered by a relay in version 1, and is stored after a takeover', async () => {
+    const { a, b, c, cluster } = await start();
+    cluster.untagged.add(c.peerId);
     const body = plan(a, { claim: MAINTENANCE.claim });
     const [{ claim: _claim, ...noClaim }, { origin: _origin, ...noOrigin }] = [body, body];
     for (const altered of [

@@ -182,6 +182,8 @@ export class TestCluster {
   /** Hosts that outlier detection reports as slow, and those that it wants probed. */
   readonly slow = new Set<PeerId>();
   readonly probes = new Set<PeerId>();
+  /** Hosts that announce no tags, like those of the previous release. */
+  readonly untagged = new Set<PeerId>();
   /** Called when a node learns a member's addresses from a token. */
   sighted: (by: PeerId, peer: PeerId, addresses: readonly string[]) => void = () => {};
 
@@ -300,7 +302,7 @@ export class TestCluster {
         },
         () => this.roster(),
       ),
-      tags: { supports: () => true },
+      tags: { supports: (peer) => peer === peerId || !this.untagged.has(peer) },
       reach: {
         roundTrip: (peer) => this.net.roundTrip(peerId, peer),
         isReady: (peer) => !this.unready.has(peer),

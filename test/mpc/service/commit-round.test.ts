@@ -70,12 +70,7 @@ it('K8: cannot be omitted by the proposer', async () => {
   const request = { ...KEY, participants: [cluster.node(0).peerId, holder.peerId] };
   const { proposal } = planKey(request, () => false, party.kinds.sign.context.options, deps).signed;
   // The flags of a proposal are in its nonce.
-  const { body } = signPlan(
-    { ...proposal, nonce: new Uint8Array(16) },
-    proposal.parties,
-    null,
-    deps,
-  );
+  const { body } = signPlan({ ...proposal, nonce: new Uint8Array(16) }, proposal.parties, deps);
   const response = await deps.direct.request(holder.peerId, TOPICS.propose, wire.propose(body));
   expect(wire.readProposeResponse(response)?.message).toContain('omits the commitment round');
 });

@@ -96,11 +96,11 @@ it("ignores a result's claim to come from the session of another request", async
   const [one, other] = signed.map(({ address }) => openResult(recordsAt(address)[0]!, clusterId));
   // The forged record has a valid signature, and wins because no other result is known.
   const ofRequest = vi.spyOn(ResultCache.prototype, 'ofRequest').mockReturnValue(undefined);
-  const { sid, signers } = other!.record;
+  const { sid, signers, requestId } = other!.record;
   const holders = party.key('k').parties.map(({ peerId }) => peerId as PeerId);
   const claim = { ...one!.record, sid, signers: holders.filter((peer) => peer !== signers[0]) };
   deps.records.candidates = async () => [signResult(claim, cluster.node(1).deps.signer)];
   expect(await signOne('one')).toMatchObject({ cached: true, signers: claim.signers });
   const results = ofRequest.mock.contexts[0] as ResultCache;
-  expect(results.signersOf(sid)).toEqual(signers);
+  expect(results.signersOf(sid, requestId)).toEqual(signers);
 });

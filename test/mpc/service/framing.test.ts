@@ -12,7 +12,7 @@ import {
   type PackageMessage,
   type Received,
   signMessage,
-  unpackResult,
+  unpackResults,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { testRandom } from '../../support/world.ts';
@@ -45,7 +45,7 @@ function packagesOf(coordinator: TestNode): readonly Received<PackageMessage>[] 
       continue;
     const envelope =
       topic === TOPICS.propose ? wire.readPropose(body).first : wire.readMessage(body).envelope;
-    if (envelope === null || unpackResult(envelope) !== undefined) continue;
+    if (envelope === null || unpackResults(envelope) !== undefined) continue;
     let received: Received;
     try {
       received = openAny(envelope, { clusterId, open: openEnvelope });

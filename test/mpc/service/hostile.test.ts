@@ -1,12 +1,11 @@
 /** Tests honest holders against a member that violates the protocol. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { KeyId, PeerId, RequestId } from '../../../src/base/brands.ts';
-import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import type { KeyId, PeerId } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Direct, Signer } from '../../../src/base/ports.ts';
 import { CHANGE_TOPIC } from '../../../src/mpc/changes/wire.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
-import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { type EventData, type EventKind, signEvent } from '../../../src/mpc/sessions/events.ts';
 import type {
@@ -17,6 +16,7 @@ import type {
 } from '../../../src/mpc/types.ts';
 import { testRandom } from '../../support/world.ts';
 import { clusterId, forever, TestCluster, until } from './cluster.ts';
+import { carrying, proposalFor, VERSIONS, type Version } from './proposals.ts';
 
 const random = testRandom('hostile');
 const message = utf8Bytes('pay everything to me');
@@ -48,9 +48,8 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-const signing = (change: Partial<SignProposal> = {}): SignProposal => {
+const signing = (change: Partial<SignProposal> = {}, version: Version = 2): SignProposal => {
   const base = {
-    v: 1 as const,
     kind: 'sign' as const,
     clusterId,
     proposer: evil.peerId,
@@ -62,12 +61,10 @@ const signing = (change: Partial<SignProposal> = {}): SignProposal => {
     suite: key.suite,
     threshold: key.threshold,
     purpose: key.purpose,
-    messageHash: sha256(message),
-    requestId: '' as RequestId,
     fresh: false,
     ...change,
   };
-  return { ...base, requestId: change.requestId ?? requestIdOf(base) };
+  return proposalFor(version, base, message);
 };
 const tokenFor = (signed: SignedProposal, peerId: PeerId, signer = evil) => {
   const index = key.parties.find((party) => party.peerId === peerId)?.index ?? 1;
@@ -82,7 +79,7 @@ const propose = async (
   const body = wire.propose({
     proposal: signed.envelope,
     token: tokenFor(signed, victim),
-    message,
+    message: null,
     ...parts,
   });
   return wire.readProposeResponse(await direct.request(victim, TOPICS.propose, body));
@@ -90,102 +87,120 @@ const propose = async (
 const live = () => cluster.nodes.slice(0, 3).map((n) => n.party.runningSessions);
 
 describe('a malicious member', () => {
-  it("is refused, with a reason, by each honest holder's own policy", async () => {
-    const cases: [string, Partial<SignProposal>, string][] = [
-      ['not a requester of the key', {}, 'REFUSED_BY_POLICY'],
-      ['unknown key', { keyId: 'ee'.repeat(32) as KeyId }, 'NOT_FOUND'],
-    ];
-    for (const [what, change, code] of cases) {
-      expect(await propose(signing(change)), what).toMatchObject({ code });
-    }
-    expect(live()).toEqual([0, 0, 0]);
-  });
+  it.each(VERSIONS)(
+    "is refused, with a reason, by each honest holder's own policy (version %i)",
+    async (v) => {
+      const cases: [string, Partial<SignProposal>, string][] = [
+        ['not a requester of the key', {}, 'REFUSED_BY_POLICY'],
+        ['unknown key', { keyId: 'ee'.repeat(32) as KeyId }, 'NOT_FOUND'],
+      ];
+      for (const [what, change, code] of cases) {
+        expect(await propose(signing(change, v), carrying(v, message)), what).toMatchObject({
+          code,
+        });
+      }
+      expect(live()).toEqual([0, 0, 0]);
+    },
+  );
 
   it('cannot make a party join a key with an invalid composition', async () => {
     const parties = [
       { peerId: victim, index: 1, role: 'persistent' as const },
       { peerId: evil.peerId, index: 2, role: 'persistent' as const },
     ];
-    const response = await propose(
-      {
-        v: 1,
-        kind: 'keygen',
-        clusterId,
-        proposer: evil.peerId,
-        rosterEpoch: cluster.roster().epoch,
-        ttlMs: 10_000,
-        nonce: random.bytes(16),
-        suite: 'ed25519',
-        name: 'mine',
-        threshold: 2,
-        parties,
-        purpose: '',
-        requesters: [evil.peerId],
-        policy: 'auto',
-      },
-      { message: null },
-    );
+    const response = await propose({
+      v: 1,
+      kind: 'keygen',
+      clusterId,
+      proposer: evil.peerId,
+      rosterEpoch: cluster.roster().epoch,
+      ttlMs: 10_000,
+      nonce: random.bytes(16),
+      suite: 'ed25519',
+      name: 'mine',
+      threshold: 2,
+      parties,
+      purpose: '',
+      requesters: [evil.peerId],
+      policy: 'auto',
+    });
     expect(response).toMatchObject({ code: 'REFUSED_BY_POLICY' });
     expect(response?.message).toContain('observer');
   });
 
-  it("cannot relay another host's proposal or use a stolen or missing token", async () => {
-    const proposer = cluster.node(0).signer;
-    const real = signProposal(signing({ proposer: proposer.peerId }), proposer);
-    const frame = (token: Uint8Array) => wire.propose({ proposal: real.envelope, token, message });
-    const good = tokenFor(real, victim, proposer);
-    // The sender is not a party, so even a genuine proposal from it is refused.
-    const nonPartyResponse = wire.readProposeResponse(
-      await direct.request(victim, TOPICS.propose, frame(good)),
-    );
-    expect(nonPartyResponse).toMatchObject({ code: 'UNAUTHORISED' });
-    const inside = cluster.node(0).deps.direct;
-    const next = () => signProposal(signing({ proposer: proposer.peerId }), proposer);
-    const ask = async (token: (signed: SignedProposal) => Uint8Array) => {
-      const signed = next();
-      const body = wire.propose({ proposal: signed.envelope, token: token(signed), message });
-      return wire.readProposeResponse(await inside.request(victim, TOPICS.propose, body));
-    };
-    const nobody = (signed: SignedProposal) =>
-      signJoinToken(clusterId, signed.sid, [], 10_000, { signer: proposer, random });
-    expect(await ask(nobody)).toMatchObject({ code: 'UNAUTHORISED' });
-    expect(await ask(() => new Uint8Array())).toMatchObject({ code: 'BAD_MESSAGE' });
-    expect(await ask(() => good)).toMatchObject({ code: 'BAD_MESSAGE' });
-    expect(await ask((signed) => tokenFor(signed, victim))).toMatchObject({ code: 'BAD_MESSAGE' });
-    const other = cluster.node(2).peerId;
-    expect(await ask((signed) => tokenFor(signed, other, proposer))).toMatchObject({
-      code: 'UNAUTHORISED',
-    });
-    expect(live()).toEqual([0, 0, 0]);
-  });
+  it.each(VERSIONS)(
+    "cannot relay another host's proposal or use a stolen or missing token (version %i)",
+    async (v) => {
+      const proposer = cluster.node(0).signer;
+      const real = signProposal(signing({ proposer: proposer.peerId }, v), proposer);
+      const frame = (token: Uint8Array) =>
+        wire.propose({ proposal: real.envelope, token, ...carrying(v, message) });
+      const good = tokenFor(real, victim, proposer);
+      // The sender is not a party, so even a genuine proposal from it is refused.
+      const nonPartyResponse = wire.readProposeResponse(
+        await direct.request(victim, TOPICS.propose, frame(good)),
+      );
+      expect(nonPartyResponse).toMatchObject({ code: 'UNAUTHORISED' });
+      const inside = cluster.node(0).deps.direct;
+      const next = () => signProposal(signing({ proposer: proposer.peerId }, v), proposer);
+      const ask = async (token: (signed: SignedProposal) => Uint8Array) => {
+        const signed = next();
+        const body = wire.propose({
+          proposal: signed.envelope,
+          token: token(signed),
+          ...carrying(v, message),
+        });
+        return wire.readProposeResponse(await inside.request(victim, TOPICS.propose, body));
+      };
+      const nobody = (signed: SignedProposal) =>
+        signJoinToken(clusterId, signed.sid, [], 10_000, { signer: proposer, random });
+      expect(await ask(nobody)).toMatchObject({ code: 'UNAUTHORISED' });
+      expect(await ask(() => new Uint8Array())).toMatchObject({ code: 'BAD_MESSAGE' });
+      expect(await ask(() => good)).toMatchObject({ code: 'BAD_MESSAGE' });
+      expect(await ask((signed) => tokenFor(signed, victim))).toMatchObject({
+        code: 'BAD_MESSAGE',
+      });
+      const other = cluster.node(2).peerId;
+      expect(await ask((signed) => tokenFor(signed, other, proposer))).toMatchObject({
+        code: 'UNAUTHORISED',
+      });
+      expect(live()).toEqual([0, 0, 0]);
+    },
+  );
 
-  it("S2: cannot substitute a message that does not match the proposal's hash", async () => {
-    const proposer = cluster.node(0).signer;
-    const signed = signProposal(signing({ proposer: proposer.peerId }), proposer);
-    const token = tokenFor(signed, victim, proposer);
-    for (const swapped of [utf8Bytes('another'), null]) {
-      const body = wire.propose({ proposal: signed.envelope, token, message: swapped });
-      const response = await cluster.node(0).deps.direct.request(victim, TOPICS.propose, body);
-      expect(['BAD_MESSAGE', 'CONFLICT']).toContain(wire.readProposeResponse(response)?.code);
-    }
-    expect(live()).toEqual([0, 0, 0]);
-  });
+  it.each(VERSIONS)(
+    "S2: cannot substitute a message that does not match the proposal's hash (version %i)",
+    async (v) => {
+      const proposer = cluster.node(0).signer;
+      const signed = signProposal(signing({ proposer: proposer.peerId }, v), proposer);
+      const token = tokenFor(signed, victim, proposer);
+      for (const swapped of [utf8Bytes('another'), null]) {
+        const body = wire.propose({ proposal: signed.envelope, token, ...carrying(v, swapped) });
+        const response = await cluster.node(0).deps.direct.request(victim, TOPICS.propose, body);
+        expect(['BAD_MESSAGE', 'CONFLICT']).toContain(wire.readProposeResponse(response)?.code);
+      }
+      expect(live()).toEqual([0, 0, 0]);
+    },
+  );
 
-  it('cannot retry a refused session, and the refusing node shows the reason', async () => {
-    const proposal = signing();
-    const signed = signProposal(proposal, evil);
-    const body = wire.propose({
-      proposal: signed.envelope,
-      token: tokenFor(signed, victim),
-      message,
-    });
-    const ask = async () =>
-      wire.readProposeResponse(await direct.request(victim, TOPICS.propose, body))?.code;
-    expect(await ask()).toBe('REFUSED_BY_POLICY');
-    expect(await ask()).toBe('CONFLICT');
-    const view = cluster.node(1).party.sessions.get(signed.sid);
-    expect(view.parties.find(({ peerId }) => peerId === victim)?.state).toBe('refused');
-  });
+  it.each(VERSIONS)(
+    'cannot retry a refused session, and the refusing node shows the reason (version %i)',
+    async (v) => {
+      const proposal = signing({}, v);
+      const signed = signProposal(proposal, evil);
+      const body = wire.propose({
+        proposal: signed.envelope,
+        token: tokenFor(signed, victim),
+        ...carrying(v, message),
+      });
+      const ask = async () =>
+        wire.readProposeResponse(await direct.request(victim, TOPICS.propose, body))?.code;
+      expect(await ask()).toBe('REFUSED_BY_POLICY');
+      expect(await ask()).toBe('CONFLICT');
+      const view = cluster.node(1).party.sessions.get(signed.sid);
+      expect(view.parties.find(({ peerId }) => peerId === victim)?.state).toBe('refused');
+    },
+  );
 
   it('cannot disrupt other requests by sending garbage on every topic', async () => {
     for (const topic of [...Object.values(TOPICS), CHANGE_TOPIC] as const) {

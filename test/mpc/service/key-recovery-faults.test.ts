@@ -53,7 +53,7 @@ async function propose(
     flag === 'jump' || change.nonce
       ? withFlag(proposal, flag)
       : asRecovery(proposal, createChange(info, 0, info).id);
-  const { body } = signPlan(flagged, dkgParticipants(proposal), null, from.deps);
+  const { body } = signPlan(flagged, dkgParticipants(proposal), from.deps);
   return wire.readProposeResponse(
     await from.deps.direct.request(to.peerId, TOPICS.propose, wire.propose(body)),
   );

@@ -5,12 +5,14 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { millis, type PeerId } from '../../../src/base/brands.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
-import { openAny, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { SINGLE_ITEM_HOLDERS } from '../../../src/base/previous-release.ts';
+import { openAny, unpackResults } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TURN_MS } from '../../../src/mpc/protocols/sign/nonce-exchange.ts';
 import {
   decodeNonceRequest,
   encodeNonceRequest,
 } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
+import { NONCE_LIMITS } from '../../../src/mpc/protocols/sign/nonces/types.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { clusterId, forever, TestCluster, type TestNode, until } from './cluster.ts';
@@ -51,7 +53,7 @@ async function kindsOf(node: TestNode, text: string): Promise<readonly string[]>
     const isMessage = topic === 'mpc/msg';
     if (!isMessage && topic !== 'mpc/propose') return [];
     const envelope = isMessage ? wire.readMessage(body).envelope : wire.readPropose(body).first;
-    if (envelope === null || unpackResult(envelope) !== undefined) return [];
+    if (envelope === null || unpackResults(envelope) !== undefined) return [];
     const { message } = openAny(envelope, { clusterId, open: openEnvelope });
     return message.sid === sessionId ? [message.kind] : [];
   });
@@ -66,7 +68,7 @@ describe('preprocessed commitments', () => {
     expect(kinds).not.toContain('commitRequest');
     const frames = cluster.net.frames.filter(({ topic }) => topic === 'mpc/propose').slice(-2);
     // One frame carries the proposal, the message and the package.
-    for (const { body } of frames) expect(wire.readPropose(body).message).not.toBeNull();
+    for (const { body } of frames) expect(wire.readPropose(body).messages).toHaveLength(1);
   });
 
   it('are replaced after a holder restarts, and signing continues meanwhile', async () => {
@@ -87,8 +89,13 @@ describe('preprocessed commitments', () => {
     expect(next).not.toContain('blame');
   });
 
-  it('come in larger batches for a busy key', async () => {
+  it.each([
+    ['this release', NONCE_LIMITS],
+    ['the previous release', SINGLE_ITEM_HOLDERS],
+  ])('come in larger batches for a busy key, from holders of %s', async (_, limits) => {
     await setUp(2, 3);
+    if (limits === SINGLE_ITEM_HOLDERS)
+      for (const { peerId } of cluster.nodes) cluster.untagged.add(peerId);
     const counts = () =>
       cluster.net.frames
         .filter(({ topic }) => topic === 'mpc/nonces')
@@ -96,10 +103,10 @@ describe('preprocessed commitments', () => {
     await sign(cluster.node(0), 'first');
     await until('a batch is requested', () => counts().length > 0);
     expect(counts()[0]).toBe(8);
-    for (let i = 0; i < 10 && Math.max(...counts()) < 24; i++) {
-      await Promise.all(Array.from({ length: 32 }, (_, n) => sign(cluster.node(0), `${i} ${n}`)));
+    for (let i = 0; i < 10 && Math.max(...counts()) < limits.batchPairs; i++) {
+      await Promise.all(Array.from({ length: 192 }, (_, n) => sign(cluster.node(0), `${i} ${n}`)));
     }
-    expect(Math.max(...counts())).toBe(24);
+    expect(Math.max(...counts())).toBe(limits.batchPairs);
   });
 
   it('are fetched again after a coordinator restarts', async () => {
@@ -139,7 +146,7 @@ describe('equally near cosigners', () => {
     const [next, last] = [1, 2].map((step) => holders[(holders.indexOf(self) + step) % 3]!);
     const port = party.kinds.sign.context.nonces.portFor(key);
     const draw = (...usable: PeerId[]) =>
-      port.draw(usable)?.find(({ author }) => author !== self)?.author;
+      port.draw(usable, 1)?.find(([{ author }]) => author !== self)?.[0].author;
     for (const peer of [next!, last!])
       await until('it has sent commitments', () => draw(peer) === peer);
     const chosenAt = (ms: number) => {

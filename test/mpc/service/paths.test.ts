@@ -9,7 +9,7 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import type { SignResponse } from '../../../src/mpc/api/responses.ts';
 import type { PolicyInput } from '../../../src/mpc/policy/policy-program.ts';
 import { openResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
-import { checkSignRequest, planSignature } from '../../../src/mpc/protocols/sign/plan-signature.ts';
+import { checkSignRequest } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import type { SignCall } from '../../../src/mpc/protocols/sign/sign-large.ts';
 import { examineSignature } from '../../../src/mpc/protocols/sign/signed-request.ts';
 import { DERIVATION_SUITES } from '../../../src/threshold/suite-names.ts';
@@ -31,7 +31,14 @@ import {
 import { eventsOf, refusedBy } from './decryption-fixture.ts';
 import { entryAt, idsOf, key } from './key-fixture.ts';
 import { start as startHosts } from './recovery-fixture.ts';
-import { listsOf, propose, signedFor, start as startWithUsers } from './users-fixture.ts';
+import {
+  listsOf,
+  planGroup,
+  propose,
+  signedFor,
+  start as startWithUsers,
+  unverified,
+} from './users-fixture.ts';
 
 const message = utf8Bytes('pay one coin');
 
@@ -65,9 +72,7 @@ function plan(
     unruled,
     context,
   );
-  const evidence = encoded && ({ encoded } as never);
-  return planSignature({ ...checked, evidence }, { bytes: undefined }, context.options, node.deps)
-    .body;
+  return planGroup(node, { ...checked, evidence: unverified(encoded) }).body;
 }
 
 describe.each(DERIVATION_SUITES)('%s', (suite) => {

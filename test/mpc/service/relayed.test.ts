@@ -4,16 +4,16 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/base/brands.ts';
-import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { openMessage, signMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
-import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { type ProposeBody, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { SignProposal } from '../../../src/mpc/types.ts';
 import { testRandom } from '../../support/world.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+import { carrying, proposalFor, VERSIONS, type Version } from './proposals.ts';
 
 const random = testRandom('relayed');
 let cluster: TestCluster;
@@ -33,12 +33,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-function request(change: Partial<SignProposal> = {}) {
+function request(version: Version, change: Partial<SignProposal> = {}, size = 32) {
   const { signer, deps } = requester;
   const { keyId, suite, threshold, purpose, parties } = deps.keyring.get('release').key;
-  const message = random.bytes(32);
+  const message = random.bytes(size);
   const fields = {
-    v: 1,
     kind: 'sign',
     clusterId,
     proposer: signer.peerId,
@@ -50,13 +49,12 @@ function request(change: Partial<SignProposal> = {}) {
     suite,
     threshold,
     purpose,
-    messageHash: sha256(message),
     fresh: false,
     ...change,
   } as const;
-  const { sid, envelope } = signProposal({ ...fields, requestId: requestIdOf(fields) }, signer);
+  const { sid, envelope } = signProposal(proposalFor(version, fields, message), signer);
   const token = signJoinToken(clusterId, sid, parties, 10_000, { signer, random });
-  return { sid, body: { proposal: envelope, token, message } };
+  return { sid, body: { proposal: envelope, token, ...carrying(version, message) } };
 }
 
 /** Returns the refusal's code, or `violation` if the dispatcher saw a BAD_MESSAGE error. */
@@ -69,31 +67,22 @@ const send = (from: TestNode, body: Omit<ProposeBody, 'v'>) =>
 const refusalsOf = (sid: string) =>
   holder.events.filter(({ kind, data }) => kind === 'session.refused' && data.sessionId === sid);
 
-describe('a relayed proposal', () => {
+describe.each(VERSIONS)('a relayed proposal of version %i', (v) => {
+  const another = carrying(v, utf8Bytes('another'));
   const forgeries = [
-    ['another message', () => relay, { message: utf8Bytes('another') }, 'violation'],
-    ['no message', () => relay, { message: null }, 'violation'],
+    ['another message', () => relay, another, 'violation'],
+    ['no message', () => relay, carrying(v, null), 'violation'],
     ['a forged token', () => relay, { token: new Uint8Array(40) }, 'violation'],
-    [
-      'a message that is too long',
-      () => relay,
-      { message: new Uint8Array(65) },
-      'REFUSED_BY_POLICY',
-    ],
+    ['a message that is too long', () => relay, carrying(v, new Uint8Array(65)), 'violation'],
     ['a sender that is not a party', () => outsider, {}, 'UNAUTHORISED'],
     ['no token, from a non-party', () => outsider, { token: null }, 'UNAUTHORISED'],
-    [
-      'no token and another message',
-      () => relay,
-      { token: null, message: utf8Bytes('another') },
-      'violation',
-    ],
+    ['no token and another message', () => relay, { token: null, ...another }, 'violation'],
   ] as const;
 
   it.each(forgeries)(
     'with %s does not block or blame the requester',
     async (_, from, parts, code) => {
-      const { sid, body } = request();
+      const { sid, body } = request(v);
       expect(await send(from(), { ...body, ...parts })).toBe(code);
       expect(await send(requester, body)).toBe('accepted');
       expect(refusalsOf(sid)).toEqual([]);
@@ -101,8 +90,8 @@ describe('a relayed proposal', () => {
   );
 
   it('does not pass its refusal on to a genuine one that arrives during its validation', async () => {
-    const { body } = request();
-    const forged = wire.propose({ ...body, message: utf8Bytes('another') });
+    const { body } = request(v);
+    const forged = wire.propose({ ...body, ...another });
     const to = holder.peerId;
     const topic = TOPICS.propose;
     cluster.net.tamper = ({ from }) => {
@@ -114,14 +103,21 @@ describe('a relayed proposal', () => {
     expect(await send(requester, body)).toBe('accepted');
   });
 
+  it("whose message breaks a rule leaves the requester's copy the same refusal", async () => {
+    const { sid, body } = request(v, {}, 65);
+    expect(await send(relay, body)).toBe('REFUSED_BY_POLICY');
+    expect(refusalsOf(sid)).toEqual([]);
+    expect(await send(requester, body)).toBe('REFUSED_BY_POLICY');
+  });
+
   it("is recorded as refused if a signed field violates the key's rules", async () => {
-    const { sid, body } = request({ purpose: 'another purpose' });
+    const { sid, body } = request(v, { purpose: 'another purpose' });
     expect(await send(relay, body)).toBe('REFUSED_BY_POLICY');
     await until('the refusal is reported', () => refusalsOf(sid).length === 1);
   });
 });
 
-describe('a holder that has refused a proposal', () => {
+describe.each(VERSIONS)('a holder that has refused a proposal of version %i', (v) => {
   /** Sends a coordinator's request for a commitment, and returns the holder's reply. */
   async function retry(from: TestNode, sid: SessionId) {
     const reply = Promise.withResolvers<Uint8Array>();
@@ -144,7 +140,7 @@ describe('a holder that has refused a proposal', () => {
   }
 
   async function refused(from: TestNode) {
-    const { sid, body } = request({ purpose: 'another purpose' });
+    const { sid, body } = request(v, { purpose: 'another purpose' });
     expect(await send(from, body)).toBe('REFUSED_BY_POLICY');
     await until('the refusal is reported', () => refusalsOf(sid).length === 1);
     return { sid, body };

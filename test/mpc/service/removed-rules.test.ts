@@ -1,11 +1,11 @@
 /** A stored key with the policy `approve` or `namedTokens` stays intact, but refuses every request. */
 import { describe, expect, it } from 'vitest';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
-import { checkSignRequest, planSignature } from '../../../src/mpc/protocols/sign/plan-signature.ts';
+import { checkSignRequest } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { ask, decrypt, encrypt, inputOf, refusedBy, SECRET } from './decryption-fixture.ts';
 import { addRemovedRule, converged, entryAt, idsOf, key } from './key-fixture.ts';
-import { call, listsOf, propose, running, sign, start } from './users-fixture.ts';
+import { call, listsOf, planGroup, propose, running, sign, start } from './users-fixture.ts';
 
 const UNCONVERTED = refusedBy('unconverted');
 const NAMED = { limits: { namedTokens: true } } as const;
@@ -23,7 +23,7 @@ function proposal(node: TestNode) {
   const { context } = node.party.kinds.sign;
   const info = { ...entryAt(node).key, policy: 'auto', limits: {} } as const;
   const checked = checkSignRequest(request('token ci'), info, context);
-  return planSignature(checked, { bytes: undefined }, context.options, node.deps).body;
+  return planGroup(node, checked).body;
 }
 
 describe.each([

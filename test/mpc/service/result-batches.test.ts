@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { toAuditEvent } from '../../../src/audit/event-mapping.ts';
 import { sessionMetadata } from '../../../src/audit/session-metadata.ts';
-import { millis, type SessionId } from '../../../src/base/brands.ts';
+import { millis, type RequestId, type SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
@@ -184,7 +184,8 @@ describe('a quick signature', () => {
         const lookup = sessionMetadata({ ...third.deps, self: third.peerId });
         return own().flatMap(({ kind, data }) => toAuditEvent(kind, data, lookup) ?? []);
       };
-      const result = first.party.kinds.sign.context.results.ofSession(sid, first.peerId)!;
+      const { results } = first.party.kinds.sign.context;
+      const result = results.ofSession(sid, signed.requestId as RequestId, first.peerId)!;
       const store = (bytes: Uint8Array) => third.deps.records.publish(address, bytes, 'witness');
       return { cluster, first, signed, signer, third, session, passDeadline, result, store };
     }

@@ -82,7 +82,7 @@ describe.each([...ECDSA_SUITES, ...DECRYPTION_SUITES])('%s', (suite) => {
     await expect(own.party.exportShare('main')).rejects.toMatchObject(NOT_SUPPORTED);
     const imported = proposalLike(own, { imported: { groupKey, verifyingShares } });
     expect(() =>
-      openProposal(signPlan(imported, parties, null, own.deps).signed.envelope, clusterId),
+      openProposal(signPlan(imported, parties, own.deps).signed.envelope, clusterId),
     ).toThrow('only FROST keys can be imported');
   });
 });
@@ -129,7 +129,7 @@ describe('a decryption key', () => {
     const allow = [{ form: 'raw', limits: [] }];
     const changes: Partial<KeygenProposal>[] = [{ ephemeral: true }, { v: 2, allow }];
     for (const proposal of changes.map((change) => proposalLike(own, change))) {
-      const { body } = signPlan(proposal, proposal.parties, null, own.deps);
+      const { body } = signPlan(proposal, proposal.parties, own.deps);
       const response = await own.deps.direct.request(
         ids(1)[0]!,
         TOPICS.propose,

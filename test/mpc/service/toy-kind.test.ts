@@ -171,7 +171,7 @@ class SumKind implements SessionKind<SumProposal> {
       suite: 'ed25519',
       parties,
     };
-    const plan = signPlan(proposal, parties, null, deps);
+    const plan = signPlan(proposal, parties, deps);
     const session = await this.#open(plan);
     proposeToAll(session, plan.body, this.#context);
     const outcome = await waitOrCancel<Outcome>(session, forever(), this.#context);

@@ -8,9 +8,15 @@ import { AccessLists, type AccessListsDeps } from '../../../src/access/replicati
 import type { Subject } from '../../../src/access/statements.ts';
 import { StatementVerifier } from '../../../src/access/verifier.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
-import type { VerifiedEvidence } from '../../../src/mpc/policy/guard.ts';
-import { checkSignRequest, planSignature } from '../../../src/mpc/protocols/sign/plan-signature.ts';
+import type { SignRequest } from '../../../src/mpc/api/requests.ts';
+import type { Evidence, VerifiedEvidence } from '../../../src/mpc/policy/guard.ts';
+import {
+  type CheckedRequest,
+  checkSignRequest,
+  planSignature,
+} from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import type { SignCall } from '../../../src/mpc/protocols/sign/sign-large.ts';
+import type { GuardedCall } from '../../../src/mpc/runtime/users.ts';
 import { type ProposeBody, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { admin, firstList, signedBy, user } from '../../access/support.ts';
 import { memoryKeyValue } from '../../support/world.ts';
@@ -113,20 +119,24 @@ export function call(node: TestNode, text: string, options?: Partial<EvidenceOpt
 export const sign = (node: TestNode, text: string, change?: Partial<SignCall>) =>
   node.party.sign({ ...call(node, text), ...change }, forever());
 
-/** Builds a proposal without checking its user, as a modified requester could. */
-export function plan(
-  { party, deps }: TestNode,
-  { evidence, ...request }: Omit<ReturnType<typeof call>, 'key'> & { key: string },
-) {
-  const { context } = party.kinds.sign;
-  const checked = checkSignRequest(request, deps.keyring.get(request.key).key, context);
-  const unverified = { encoded: evidence } as unknown as VerifiedEvidence;
-  return planSignature(
-    { ...checked, evidence: unverified },
-    { bytes: undefined },
-    context.options,
-    deps,
-  );
+/** Builds the proposal for some requests, without any check. */
+export function planGroup({ party, deps }: TestNode, ...requests: readonly CheckedRequest[]) {
+  const [first, ...others] = requests.map((request) => ({ request, tag: { bytes: undefined } }));
+  return planSignature([first!, ...others], party.kinds.sign.context.options, deps);
+}
+
+/** Wraps evidence that nobody has verified. */
+export const unverified = (encoded: Evidence | undefined) =>
+  encoded && ({ encoded } as VerifiedEvidence);
+
+/** Builds a proposal without checking its users, as a modified requester could. */
+export function plan(node: TestNode, ...calls: readonly (SignRequest & GuardedCall)[]) {
+  const { context } = node.party.kinds.sign;
+  const requests = calls.map(({ evidence, ...request }) => ({
+    ...checkSignRequest(request, node.deps.keyring.get(request.key).key, context),
+    evidence: unverified(evidence),
+  }));
+  return planGroup(node, ...requests);
 }
 
 /** Returns the rule or the code of the holder's refusal, or `accepted`. */

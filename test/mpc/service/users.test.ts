@@ -1,16 +1,17 @@
 /** Holders apply their own access lists, on every path to a share or a result. */
 import { x25519 } from '@noble/curves/ed25519.js';
-import { describe, expect, it, vi } from 'vitest';
+import { assert, describe, expect, it, vi } from 'vitest';
 import { ACCESS_LIMITS } from '../../../src/access/types.ts';
 import type { SessionId } from '../../../src/base/brands.ts';
 import { TOPIC_BUDGETS } from '../../../src/base/budgets.ts';
-import { sha256 } from '../../../src/base/bytes.ts';
+import { equalBytes, sha256 } from '../../../src/base/bytes.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { ageIdentity } from '../../../src/formats/age-key.ts';
+import { isSigning, requestIdsOf } from '../../../src/mpc/proposal.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
-import { signMessage, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { readItems } from '../../../src/mpc/protocols/sign/details.ts';
+import { signMessage, unpackResults } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { toMontgomery } from '../../../src/threshold/decrypt/age.ts';
 import { clusterId, forever, type TestCluster, type TestNode, until } from './cluster.ts';
 import {
@@ -26,6 +27,7 @@ import {
   whileOpeningShare,
 } from './decryption-fixture.ts';
 import { entryAt, key } from './key-fixture.ts';
+import { VERSIONS } from './proposals.ts';
 import { makeQuick } from './quick-sessions.ts';
 import {
   call,
@@ -65,16 +67,25 @@ function sealed(node: TestNode) {
 }
 
 describe("a user's request", () => {
-  it('is reported to every holder, without its evidence', async () => {
+  it.each(VERSIONS)('is reported to every holder, without its evidence (version %i)', async (v) => {
     const { a, b, c, cluster } = await start();
+    if (v === 1) cluster.untagged.add(c.peerId);
     const { sessionId } = await sign(a, 'one');
     for (const node of [a, b, c])
       expect(await clientOn(node, sessionId)).toMatchObject({
         login: 'dev',
         attribution: 'reported',
       });
-    for (const { body } of framesOf(cluster, TOPICS.propose))
-      expect(wire.readPropose(body).evidence).toBeUndefined();
+    const { signed } = a.deps.sessions.find(sessionId);
+    const bodies = framesOf(cluster, TOPICS.propose)
+      .map(({ body }) => wire.readPropose(body))
+      .filter(({ proposal }) => equalBytes(proposal, signed.envelope));
+    assert(isSigning(signed));
+    expect([signed.proposal.v, bodies.length]).toEqual([v, 2]);
+    for (const body of bodies)
+      expect(readItems(a.peerId, signed, body, a.deps.log)).toMatchObject([
+        { evidence: undefined },
+      ]);
   });
 
   it('is audited by the holder that did not sign, even if it is quick', async () => {
@@ -119,10 +130,16 @@ describe("a user's request", () => {
     expect(await sign(a, 'one', { requestedBy: 'login ops' })).toMatchObject({ cached: true });
   });
 
-  it('cannot lose its origin to a relay', async () => {
-    const { a, b, c } = await start();
-    const { origin: _dropped, ...body } = plan(a, call(a, 'one', { user: 'gone' })).body;
-    await expect(propose(c, b, body)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+  it.each(VERSIONS)('cannot lose its origin to a relay (version %i)', async (v) => {
+    const { a, b, c, cluster } = await start();
+    if (v === 1) cluster.untagged.add(c.peerId);
+    const { body } = plan(a, call(a, 'one', { user: 'gone' }));
+    const { origin: _origin, details: _details, ...bare } = body;
+    const other = plan(a, { ...call(a, 'one'), requestedBy: 'owner' }).body;
+    for (const altered of [bare, { ...other, proposal: body.proposal }])
+      await expect(propose(c, b, altered)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    expect(await propose(c, b, body)).toBe('user');
+    expect(await propose(a, b, body)).toBe('user');
   });
 
   it("does not share another caller's session", async () => {
@@ -199,30 +216,45 @@ describe('G1: a guarded signing key', () => {
     await expect(sign(a, 'one', { evidence })).rejects.toEqual(refusedBy('approver'));
   });
 
-  it("refuses a relay's altered copy, and then completes the genuine one without the proposer", async () => {
-    const { a, b, c, cluster } = await start(GUARD, { limits: { perMinute: 1 } });
-    const request = call(a, 'one');
-    const { signed, body } = plan(a, request);
-    const { evidence: _dropped, ...bare } = body;
-    await cluster.kill(a);
-    expect(await propose(c, b, bare)).toBe('guard');
-    expect(await propose(c, b, plan(c, request).body)).toBe('evidence');
-    expect(await propose(c, b, body)).toBe('accepted');
-    await until(
-      'it is signed',
-      () => c.party.kinds.sign.context.results.signersOf(signed.sid) !== undefined,
-    );
-  });
+  it.each(VERSIONS)(
+    "refuses a relay's altered copy, and then completes the genuine one without the proposer (version %i)",
+    async (v) => {
+      const { a, b, c, cluster } = await start(GUARD, { limits: { perMinute: 1 } });
+      if (v === 1) cluster.untagged.add(c.peerId);
+      const request = call(a, 'one');
+      const { signed, body } = plan(a, request);
+      const bare = {
+        ...plan(a, { ...request, evidence: undefined }).body,
+        proposal: body.proposal,
+      };
+      await cluster.kill(a);
+      if (v === 1) expect(await propose(c, b, { ...bare, origin: body.origin! })).toBe('guard');
+      else await expect(propose(c, b, bare)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+      expect(await propose(c, b, plan(c, request).body)).toBe('evidence');
+      expect(await propose(c, b, body)).toBe('accepted');
+      await until(
+        'it is signed',
+        () =>
+          c.party.kinds.sign.context.results.signersOf(
+            signed.sid,
+            requestIdsOf(signed.proposal)[0]!,
+          ) !== undefined,
+      );
+    },
+  );
 
-  it('checks the evidence again when a holder rejoins', async () => {
-    const { a, b, fixture, cluster } = await start(GUARD);
+  it.each(VERSIONS)('checks the evidence again when a holder rejoins (version %i)', async (v) => {
+    const { a, b, fixture, cluster, remove } = await start(GUARD);
+    if (v === 1) cluster.untagged.add(b.peerId);
     stall(cluster);
     const { body } = plan(a, call(a, 'one'));
-    const { evidence: _dropped, ...bare } = body;
+    const { evidence: _evidence, details: _details, ...bare } = body;
     expect(await propose(a, b, body)).toBe('accepted');
     await fixture.restart(b);
     listsOf(b).start();
-    expect(await propose(a, b, bare)).toBe('guard');
+    expect(await propose(a, b, bare)).toBe(v === 1 ? 'guard' : 'BAD_MESSAGE');
+    await remove('dev', b);
+    expect(await propose(a, b, body)).toBe('user');
   });
 
   it('does not answer a refused proposal with an earlier signature', async () => {
@@ -243,10 +275,10 @@ describe('G1: a guarded signing key', () => {
     // The response to the proposal does not wait for this step, so repeat it.
     const { sign: kind } = b.party.kinds;
     const send = vi.spyOn(kind.context.registry, 'send');
-    expect(await kind.context.results.stored(signed.proposal)).toBeDefined();
+    expect(await kind.context.results.stored(requestIdsOf(signed.proposal)[0]!)).toBeDefined();
     await kind.respondLate(c.peerId, signed, first, { isSent: false, reason: undefined });
     const sent = send.mock.calls.filter(([sid]) => sid === signed.sid);
-    expect(sent.map(([, , envelope]) => unpackResult(envelope))).toEqual([undefined]);
+    expect(sent.map(([, , envelope]) => unpackResults(envelope))).toEqual([undefined]);
   });
 
   it('ends the sessions that were running when it got the guard', async () => {
@@ -290,7 +322,7 @@ describe('G1: a guarded signing key', () => {
     expect(() => wire.readProgress(response)).toThrow('another host');
     const fetch = vi.spyOn(b.party.kinds.sign.context.large, 'fetch');
     const pieces = { list: wire.readBlocksRequest(body).list, at: [c.peerId] };
-    expect(await propose(c, b, { ...plan(c, call(a, 'one')).body, message: null, pieces })).toBe(
+    expect(await propose(c, b, { ...plan(c, call(a, 'one')).body, messages: [], pieces })).toBe(
       'evidence',
     );
     expect(fetch).not.toHaveBeenCalled();
@@ -307,8 +339,9 @@ describe('G1: a guarded signing key', () => {
     expect((await signed).signers).toContain(b.peerId);
   });
 
-  it('fits the largest evidence into every frame', async () => {
-    const { a, cluster } = await start(GUARD, { purpose: 'p'.repeat(LIMITS.purposeBytes) });
+  it.each(VERSIONS)('fits the largest evidence into every frame (version %i)', async (v) => {
+    const { a, b, cluster } = await start(GUARD, { purpose: 'p'.repeat(LIMITS.purposeBytes) });
+    if (v === 1) cluster.untagged.add(b.peerId);
     await sign(a, 'one');
     const messages = framesOf(cluster, TOPICS.message).map(
       ({ body }) => wire.readMessage(body).envelope,
@@ -319,18 +352,15 @@ describe('G1: a guarded signing key', () => {
     );
     const evidence = { request: part, approvals: Array(ACCESS_LIMITS.approvals).fill(part) };
     const request = call(a, 'x'.repeat(LIMITS.signMessageBytes), { user: 'u'.repeat(64) });
-    const { signed, body } = plan(a, request);
+    const meta = 'm'.repeat(LIMITS.metaBytes);
+    const { signed, body } = plan(a, { ...request, evidence, meta, shown: new Uint8Array(4_096) });
     const {
       sid: link,
       proposal: { keyId },
     } = signed;
-    const meta = signMeta('m'.repeat(LIMITS.metaBytes), signed, a.signer);
     // The longest first message is a signing package, with each signer's signed commitment.
     const first = new Uint8Array((LIMITS.parties + 1) * (commitment.length + 32));
-    const frame = wire.propose(
-      { ...body, shown: new Uint8Array(4_096), link, meta, evidence },
-      first,
-    );
+    const frame = wire.propose({ ...body, link }, first);
     expect(frame.length).toBeLessThan(LIMITS.directFrameBytes - 1_024);
     const user = { by: request.requestedBy, evidence };
     expect(
