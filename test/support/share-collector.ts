@@ -8,6 +8,7 @@ import { toHex } from '../../src/base/bytes.ts';
 import { openEnvelope } from '../../src/base/envelope.ts';
 import { isBadMessage } from '../../src/base/errors.ts';
 import { isSigning, openProposal } from '../../src/mpc/proposal.ts';
+import { partOf } from '../../src/mpc/protocols/sign/machine/items.ts';
 import {
   type MessageOf,
   openAny,
@@ -21,24 +22,35 @@ import { frostSuiteOf } from '../../src/threshold/suites/index.ts';
 import type { NonceCommitment } from '../../src/threshold/types.ts';
 import type { SeenFrame } from './memory-net.ts';
 
-interface Package {
-  readonly sid: SessionId;
-  readonly members: readonly (NonceCommitment & { readonly author: PeerId })[];
+/** Absent if a message is about all items of its session. */
+type Items = readonly number[] | undefined;
+
+/** One holder's concatenated commitments. */
+interface Member extends Omit<NonceCommitment, 'index'> {
+  readonly author: PeerId;
+  readonly items?: Items;
 }
 
-interface Share {
+interface Package {
+  readonly sid: SessionId;
+  readonly members: readonly Member[];
+}
+
+/** One holder's concatenated shares. */
+interface Shares {
   readonly author: PeerId;
   readonly attempt: string;
+  readonly items: Items;
   readonly bytes: Uint8Array;
 }
 
 export interface Collected {
-  /** The number of distinct shares, by author, attempt and bytes. */
+  /** The number of distinct shares, by author, attempt, item and bytes. */
   readonly shares: number;
   /** The number of nonce points used by shares. Each commitment has two. */
   readonly commitments: number;
   readonly packages: number;
-  /** The number of shares whose signing package was not seen. These could not be checked. */
+  /** The number of share messages whose signing package was not seen. These could not be checked. */
   readonly orphans: number;
   /** A description of each violation found. */
   readonly violations: readonly string[];
@@ -57,9 +69,9 @@ const attempt = <T>(read: () => T): T | undefined => {
 export class ShareCollector {
   readonly #clusterId: ClusterId;
   readonly #packages = new Map<string, Package>();
-  readonly #shares = new Map<string, Share>();
+  readonly #shares = new Map<string, Shares>();
   readonly #proposals = new Map<SessionId, SignProposal>();
-  readonly #messages = new Map<SessionId, Uint8Array>();
+  readonly #messages = new Map<SessionId, readonly Uint8Array[]>();
 
   constructor(clusterId: ClusterId) {
     this.#clusterId = clusterId;
@@ -76,7 +88,8 @@ export class ShareCollector {
       const signed = attempt(() => openProposal(read.proposal, this.#clusterId));
       if (signed !== undefined && isSigning(signed)) {
         this.#proposals.set(signed.sid, signed.proposal);
-        if (read.message !== null) this.#messages.set(signed.sid, read.message);
+        const messages = read.message === null ? read.messages : [read.message];
+        if (messages !== undefined) this.#messages.set(signed.sid, messages);
       }
       if (read.first !== null) this.#envelope(read.first);
     }
@@ -103,19 +116,23 @@ export class ShareCollector {
 
   #share(author: PeerId, message: MessageOf<'share'>): void {
     const id = toHex(message.attempt);
-    const name = `${author} ${id} ${toHex(message.share)}`;
-    this.#shares.set(name, { author, attempt: id, bytes: message.share });
+    const name = `${author} ${id} ${message.items} ${toHex(message.share)}`;
+    this.#shares.set(name, { author, attempt: id, items: message.items, bytes: message.share });
   }
 
   #package(received: Received<PackageMessage>): void {
     const { message } = received;
     const members =
       message.kind === 'pooled'
-        ? message.pairs.map(({ holder, ...pair }) => ({ ...pair, author: holder, index: 0 }))
+        ? message.pairs.map(({ holder, ...pair }) => ({
+            ...pair,
+            author: holder,
+            items: message.items,
+          }))
         : message.commitments.flatMap((envelope) => {
             const inner = this.#open(envelope);
             return inner?.message.kind === 'commitment'
-              ? [{ ...inner.message, author: inner.author, index: 0 }]
+              ? [{ ...inner.message, author: inner.author }]
               : [];
           });
     this.#packages.set(packageId(received), { sid: message.sid, members });
@@ -126,12 +143,13 @@ export class ShareCollector {
     const violations: string[] = [];
     /** Maps each nonce point to the shares that used it. */
     const uses = new Map<string, Set<string>>();
+    const distinct = new Set<string>();
     let orphans = 0;
-    for (const [name, share] of this.#shares) {
-      const found = this.#packages.get(share.attempt);
-      const message = found && this.#messages.get(found.sid);
+    for (const { author, attempt: id, items, bytes } of this.#shares.values()) {
+      const found = this.#packages.get(id);
+      const messages = found && this.#messages.get(found.sid);
       const proposal = found && this.#proposals.get(found.sid);
-      if (found === undefined || message === undefined || proposal === undefined) {
+      if (found === undefined || messages === undefined || proposal === undefined) {
         orphans++;
         continue;
       }
@@ -139,30 +157,37 @@ export class ShareCollector {
         ({ keyId, epoch }) => keyId === proposal.keyId && epoch === proposal.keyEpoch,
       );
       if (key === undefined) throw new Error(`no key of session ${found.sid}`);
-      const list = found.members.map((member) => ({
-        ...member,
-        index: key.parties.find(({ peerId }) => peerId === member.author)?.index ?? 0,
-      }));
-      const own = list.find(({ author }) => author === share.author);
       const suite = frostSuiteOf(key.suite);
-      if (
-        own === undefined ||
-        !suite.verifySignatureShare(key, list, message, own.index, share.bytes)
-      ) {
-        violations.push(`a share that was not made with its commitment: ${name}`);
-        continue;
-      }
-      for (const point of [own.hiding, own.binding]) {
-        const at = `${share.author} ${toHex(point)}`;
-        uses.set(at, (uses.get(at) ?? new Set()).add(toHex(share.bytes)));
+      const all = [...proposal.items.keys()];
+      for (const item of items ?? all) {
+        const pick = (joined: Uint8Array, listed: readonly number[] = all): Uint8Array =>
+          partOf(joined, listed.indexOf(item), listed.length);
+        const list = found.members.map((member) => ({
+          author: member.author,
+          index: key.parties.find(({ peerId }) => peerId === member.author)?.index ?? 0,
+          hiding: pick(member.hiding, member.items),
+          binding: pick(member.binding, member.items),
+        }));
+        const own = list.find((member) => member.author === author);
+        const [share, message] = [pick(bytes, items), messages[item]];
+        const name = `${author} ${id} ${item} ${toHex(share)}`;
+        if (distinct.has(name)) continue;
+        distinct.add(name);
+        if (!own || !message || !suite.verifySignatureShare(key, list, message, own.index, share)) {
+          violations.push(`a share that was not made with its commitment: ${name}`);
+          continue;
+        }
+        for (const point of [own.hiding, own.binding]) {
+          const at = `${author} ${toHex(point)}`;
+          uses.set(at, (uses.get(at) ?? new Set()).add(toHex(share)));
+        }
       }
     }
     for (const [point, shares] of uses) {
       if (shares.size > 1) violations.push(`N1: ${point} is in ${shares.size} different shares`);
     }
-    const { size } = this.#shares;
     return {
-      shares: size,
+      shares: distinct.size,
       commitments: uses.size,
       packages: this.#packages.size,
       orphans,

@@ -222,7 +222,7 @@ describe.each([
       }
       return 'pass';
     };
-    for (let round = 0; round < 2; round++) {
+    for (let round = 0; round < 4; round++) {
       await Promise.all(coordinators.map((node) => burst(node, 2)));
     }
     expect(forged).toBeGreaterThan(20);
@@ -245,7 +245,7 @@ describe('the share collector', () => {
 
   it('detects a share that belongs to another commitment', async () => {
     await setUp('ed25519', 2, 3);
-    await burst(cluster.node(0), 2);
+    for (let i = 0; i < 2; i++) await sign(cluster.node(0));
     const frames = cluster.net.frames.flatMap((frame) => {
       const received = messageIn(frame);
       return received?.message.kind === 'share' ? [received] : [];
