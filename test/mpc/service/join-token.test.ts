@@ -63,7 +63,7 @@ it('a signing proposal without the flag `noToken` needs a token, which a relay c
     proposer.signer,
   );
   const send = async (token: Uint8Array | null) => {
-    const frame = wire.propose({ proposal: envelope, token, message: sign.message });
+    const frame = wire.propose({ ...sign, proposal: envelope, token });
     return wire.readProposeResponse(
       await relay.deps.direct.request(holder.peerId, TOPICS.propose, frame),
     );
@@ -98,13 +98,13 @@ it.each([
     cluster.net.tamper = ({ to, topic, body }) => {
       if (topic !== TOPICS.propose) return 'pass';
       const frame = wire.readPropose(body);
-      if (frame.message !== null) sent ??= frame;
+      if (frame.messages !== undefined) sent ??= frame;
       return to === restarted.peerId ? 'pass' : 'drop';
     };
     const request = { key: 'all', message: utf8Bytes('again'), fresh: false };
     void Promise.allSettled([proposer.party.sign(request, forever())]);
     await until('the proposal is sent', () => sent !== undefined);
-    const { proposal, message, token: genuine } = sent!;
+    const { proposal, token: genuine } = sent!;
     const { sid } = openProposal(proposal, clusterId);
     await until(
       'the host has joined',
@@ -116,7 +116,7 @@ it.each([
     expect(restarted.deps.sessions.get(sid)?.participating).toBe(true);
 
     const send = async (token: Uint8Array | null) => {
-      const frame = wire.propose({ proposal, token, message });
+      const frame = wire.propose({ ...sent!, token });
       return wire.readProposeResponse(
         await relay.deps.direct.request(restarted.peerId, TOPICS.propose, frame),
       );

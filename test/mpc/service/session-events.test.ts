@@ -28,6 +28,8 @@ const KINDS = new Map(
   rowsOf('Kinds').map(([kind, text]) => [kind, wordsOf(text.split('Fields:')[1] ?? '')]),
 );
 const COMMON = firstColumn('Common fields');
+/** The additional field that every event of a signing session has. */
+const ITEMS = 'items';
 
 const FORBIDDEN = 'forbidden';
 /** All hosts but the first refuse one message. */
@@ -77,10 +79,11 @@ async function checkContract(sessionId: string, kind: string, end: string): Prom
     expect(events.findLastIndex((one) => one.kind === 'session.proposed')).toBe(0);
     for (const event of events.filter((one) => one.kind !== 'session.progress')) {
       const { data } = event;
-      expect([...COMMON, ...KINDS.get(event.kind)!]).toEqual(
+      expect([...COMMON, ITEMS, ...KINDS.get(event.kind)!]).toEqual(
         expect.arrayContaining(Object.keys(data)),
       );
       expect(data).toMatchObject({ kind, key: 'pay', initiator: initiator.peerId, participants });
+      expect(data[ITEMS]).toBe(kind === 'sign' ? 1 : undefined);
       expect(data.author).toBe(data.host === node.peerId ? undefined : data.host);
       const hasKey = kind !== 'keygen' || event.kind === 'session.completed';
       expect(data.keyId).toBe(hasKey ? keyId : undefined);
@@ -101,7 +104,9 @@ it('documents every kind and every additional field', () => {
   const states = [...EVENT_KINDS.filter((kind) => kind !== 'note'), 'stalled'];
   expect(new Set(KINDS.keys())).toEqual(new Set(states.map((kind) => `session.${kind}`)));
   expect(new Set(firstColumn('Other events'))).toEqual(new Set(literals));
-  expect(new Set(firstColumn('Additional fields'))).toEqual(new Set([...KINDS.values()].flat()));
+  expect(new Set(firstColumn('Additional fields'))).toEqual(
+    new Set([ITEMS, ...KINDS.values()].flat()),
+  );
 });
 
 it('reports a key generation', async () => {
