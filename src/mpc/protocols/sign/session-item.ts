@@ -69,6 +69,7 @@ export class SessionItem {
   /** Replaces the error of a failure. The machine itself knows only that the item was withdrawn. */
   reason: ErrorShape | undefined;
   readonly #context: SignContext;
+  readonly #decision: ProposedRequest['verdict'];
   #waiters: ((outcome: SigningOutcome) => void)[] = [];
   #outcome: SigningOutcome | undefined;
   #contribution: 'none' | 'unaudited' | 'audited' = 'none';
@@ -77,9 +78,10 @@ export class SessionItem {
     context: SignContext,
     signed: SignedProposal<SignProposal>,
     position: number,
-    { content, client }: ProposedRequest,
+    { content, client, verdict }: ProposedRequest,
   ) {
     this.#context = context;
+    this.#decision = verdict;
     this.signed = signed;
     this.position = position;
     this.content = content;
@@ -143,21 +145,35 @@ export class SessionItem {
 
   /** Called with each outcome. A valid signature can still arrive after a failure. */
   end(outcome: SigningOutcome): void {
-    const { reason, signed, position, meta } = this;
-    const { deps, self } = this.#context;
+    const { reason } = this;
+    const { deps, self, background } = this.#context;
     const isCompleted = outcome.state === 'completed';
     if (!isCompleted && this.#contribution === 'unaudited') this.#auditContribution();
     if (this.via === self && this.#contribution === 'none')
       deps.emit('audit.requested', this.#audited());
-    const what = summaryOf(this.content.parsed());
-    const fields = { ...this.client, meta, what, ...this.#auditedEnd(outcome) };
-    auditItem(signed, signed.proposal.items[position], fields, this.#context);
+    if (this.verdict === undefined) background('audit a signing request', this.#auditLate(outcome));
+    else this.#audit(this.#auditedEnd(outcome));
     const end: SigningOutcome =
       isCompleted || reason === undefined
         ? outcome
         : { ...outcome, state: 'failed', error: reason };
     this.#outcome ??= end;
     for (const callback of this.#waiters.splice(0)) callback(end);
+  }
+
+  /** Other holders can end an item before this host has verified its user, or has refused it. */
+  async #auditLate(outcome: SigningOutcome): Promise<void> {
+    const verdict = await this.#decision;
+    const refusal = this.verdict === undefined ? this.decide(verdict) : undefined;
+    if (refusal && outcome.state === 'completed')
+      this.#audit({ outcome: 'refused', ...publicRefusal(refusal) });
+    this.#audit(this.#auditedEnd(outcome));
+  }
+
+  #audit(end: AuditedItem): void {
+    const { signed, position, client, meta, content } = this;
+    const fields = { ...client, meta, what: summaryOf(content.parsed()), ...end };
+    auditItem(signed, signed.proposal.items[position], fields, this.#context);
   }
 
   #auditedEnd(outcome: SigningOutcome): AuditedItem {
