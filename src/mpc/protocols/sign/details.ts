@@ -85,6 +85,7 @@ export function readItems(
   const altered = (): BzzzError =>
     new BzzzError('BAD_MESSAGE', `signing request from ${from} does not match its proposal`);
   if (details === undefined || !equalBytes(sha256(details), detailsHash)) throw altered();
+  if ([messages, preimages].some((list) => list && list.length > items.length)) throw altered();
   const read = decode('signing request', detailsSchema, details, DETAILS_BYTES);
   return items.map((proposed, position) => {
     const item = read.items[position];
