@@ -166,6 +166,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/records',
   'lan/shortages',
   'lan/versions',
+  'mpc/service/groups',
   'mpc/service/long-history',
   'mpc/service/pairs',
   'node/failed-writes/services.long',

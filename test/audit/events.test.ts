@@ -100,6 +100,32 @@ describe('the recorder', () => {
     events.release(queue);
   });
 
+  it('audits each item of a group by itself, and the session only if it fails', () => {
+    const { events, recorder, audited } = world();
+    const log = { append: (event: AuditEvent) => void audited.push({ event, wallMs: 0 }) };
+    const { messageHash: _single, ...session } = SIGNING;
+    recorder.attach({
+      log,
+      sessionMetadata: () => ({ ...session, items: 3 }),
+      keys: directoryOf(),
+    });
+    const shared = { sessionId: 'aa', requester: BOB, key: 'release' };
+    const refused = { ...shared, outcome: 'refused', message: 'no' };
+    events.emit('audit.item', { ...shared, outcome: 'ok', messageHash: '01', login: 'ada' });
+    events.emit('audit.item', { ...refused, messageHash: '02', code: 'BUSY' });
+    events.emit('audit.item', { ...refused, messageHash: '03', code: 'REFUSED_BY_POLICY' });
+    events.emit('session.completed', { sessionId: 'aa' });
+    events.emit('session.expired', { sessionId: 'bb' });
+    const signed = { actor: BOB, action: 'key.signed', key: 'release' };
+    expect(audited.map(({ event }) => event)).toMatchObject([
+      { ...signed, outcome: 'ok', details: { messageHash: '01', login: 'ada', sessionId: 'aa' } },
+      { ...signed, outcome: 'refused', details: { messageHash: '02', code: 'BUSY' } },
+      { ...signed, outcome: 'refused', details: { messageHash: '03' } },
+      { actor: BOB, action: 'peer.violation', details: { kind: 'requests', count: 1 } },
+      { ...signed, outcome: 'failed', details: { sessionId: 'bb', items: 3 } },
+    ]);
+  });
+
   it("records all of a user's successful calls", () => {
     const { recorder, audited, attach } = world();
     attach();
