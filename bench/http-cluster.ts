@@ -1,4 +1,4 @@
-/** Three daemons that serve JSON over HTTP on loopback, as etcd and Vault do. */
+/** Daemons that serve JSON over HTTP on loopback, as etcd and Vault do. */
 import { Cluster } from '../test/support/cluster.ts';
 import { freePort } from '../test/support/free-port.ts';
 import { bodyOf, type ServerAddress } from './http.ts';
@@ -28,9 +28,10 @@ export class HttpCluster implements AsyncDisposable {
   }
 
   /** Generates 2-of-3 keys. The HTTP listeners open at the next restart. */
-  static async start(name: string, program: string, keys: readonly KeySpec[]) {
+  static async start(name: string, program: string, keys: readonly KeySpec[], size = 3) {
     await using cleanup = new AsyncDisposableStack();
-    const side = cleanup.use(new HttpCluster(name, await Cluster.start(3, {}, undefined, program)));
+    const cluster = await Cluster.start(size, {}, undefined, program);
+    const side = cleanup.use(new HttpCluster(name, cluster));
     for (const { name, suite } of keys) {
       const key = { name, suite, threshold: 2, parties: 3, limits: { perMinute: 60_000 } };
       await side.cluster.founder.post('/v1/keys', key);

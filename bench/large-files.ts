@@ -26,6 +26,7 @@ import { bzzzPath, Cluster, type TestNode, until } from '../test/support/cluster
 import { MIB, watchMemory, writeNoise } from '../test/support/large-file.ts';
 import { openOldRelease } from '../test/support/old-release.ts';
 import { childrenCpuMs, cpuOf, type Processes, statusMb } from './cpu.ts';
+import { startDelayLine } from './delay-line.ts';
 import { interleave } from './interleave.ts';
 import { Kubo } from './kubo.ts';
 import { wholeNumberReader } from './options.ts';
@@ -130,17 +131,8 @@ async function cpu(): Promise<void> {
 
 async function latency(): Promise<void> {
   const rtt = wholeNumber('rtt', 1);
-  const address = '10.77.0.1';
   await using cleanup = new AsyncDisposableStack();
-  const args = ['-n', 'python3', join(import.meta.dirname, 'delay-line.py'), address, `${rtt / 2}`];
-  const line = spawn('unshare', args, { stdio: ['pipe', 'pipe', 'inherit'] });
-  cleanup.defer(() => void line.kill());
-  await once(line.stdout, 'data', { signal: AbortSignal.timeout(10_000) });
-  let port = 4_750;
-  const launch = () => ({
-    prefix: ['nsenter', '--net', '--target', `${line.pid}`],
-    listen: `/ip4/${address}/tcp/${port++}`,
-  });
+  const { launch } = cleanup.use(await startDelayLine(rtt));
   const start = async (program: string): Promise<Cluster> =>
     cleanup.adopt(await Cluster.start(3, {}, launch, program), (one) => one.stop());
   const [ours, release] = [await start(bzzzPath), await start(releaseProgram())];

@@ -62,6 +62,9 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     'store-size': { summary: 'Scaling with the number of stored signatures' },
     streams: { summary: 'Event loop delay during a flood of streams, against plain libp2p' },
     succession: { summary: 'Simulated elections at different round-trip times' },
+    throughput: {
+      summary: 'CPU time per signature and put under load, against the previous release',
+    },
     unauthenticated: { summary: 'Read latency during a flood of invalid tokens' },
     guarded: { summary: "A user's guarded signature, against the previous release" },
     users: { summary: "A user's guarded signature, against a token's" },
