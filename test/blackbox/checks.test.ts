@@ -37,6 +37,7 @@ const historyOf = (operations: readonly Operation[], isMixed = false): History =
 const LOST = { result: 'unknown', code: 'NO_RESPONSE' } as const;
 const TIMEOUT = { result: 'unknown', code: 'TIMEOUT' } as const;
 const CONFLICT = { result: 'failed', code: 'CONFLICT' } as const;
+const NOT_FOUND = { result: 'failed', code: 'NOT_FOUND' } as const;
 const GONE = { result: 'failed', code: 'GONE' } as const;
 const BUSY = busyAsRefusal<never>({ result: 'unknown', code: 'BUSY' });
 const address = 'file';
@@ -113,8 +114,20 @@ const watched = (value: Value, version: number, event = 'put') =>
 const deleted = (writeId: string, version: number) =>
   op('h1 9', 'watch-event', { address, event: 'rm', value: null, version, writeId });
 const request = { key: 'frost', message: 'm' };
-const sign = (at: string, signature: string, isValid = true) =>
-  op(at, 'sign', request, ok({ signature, isValid }));
+const sign = (
+  at: string,
+  signature: string,
+  { isValid = true, sessionId = 's', path = 'm' } = {},
+) =>
+  op(
+    at,
+    'sign',
+    { ...request, path },
+    ok({ signature, isValid, sessionId, signers: ['h1', 'h2'] }),
+  );
+const result = (outcome: Outcome<Output<'read-result'>>) =>
+  op('h3 99', 'read-result', request, outcome);
+const forbidden = (outcome: Outcome<object>) => op('h1 2', 'forbidden-sign', request, outcome);
 const settled = (at: string, signature: string, isAtAddress = true) =>
   op(at, 'final-signature', { ...request, signature, isAtAddress });
 const session = (fields: Partial<Session>) =>
@@ -309,7 +322,11 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
   },
   'read-monotonic': {
     given: [read('h1 1', 'b', 2)],
-    good: [[read('h2 2', 'a', 1)], [read('h1 1', 'a', 1)]],
+    good: [
+      [read('h2 2', 'a', 1)],
+      [read('h1 1', 'a', 1)],
+      [read('app 1', 'b', 2), read('app 2', 'a', 1)],
+    ],
     bad: [[read('h1 2', 'a', 1)], [put('h1 2', 'c', 3), read('h1 3', 'b', 2)]],
   },
   'read-consistent': {
@@ -527,17 +544,31 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
       [fault('kill', '1 14', 'h1', 'h2'), fault('kill', '31 40', 'h1', 'h2'), takeover('h2 20 40')],
     ],
   },
-  'signature-valid': { good: [[sign('h1 1', 'x')]], bad: [[sign('h1 1', 'x', false)]] },
+  'signature-valid': {
+    good: [[sign('h1 1', 'x'), result(ok({ isValid: true }))]],
+    bad: [[sign('h1 1', 'x', { isValid: false })], [result(ok({ isValid: false }))]],
+  },
   'signature-stable': {
     given: [sign('h1 50 50.1', 'x')],
     good: [
       [sign('h2 51 51.1', 'x')],
       [sign('h2 50 50.1', 'y')],
       [sign('h2 51 52', 'y')],
+      [sign('h2 51 51.1', 'y', { path: 'm/0/1' })],
       [sign('h2 51 51.1', 'y'), op('h3 1', 'sign', request, LOST)],
       [sign('h2 51 51.1', 'y'), partition('40 49', 'h2')],
     ],
     bad: [[sign('h2 51 51.1', 'y')], [sign('h2 51 51.1', 'y'), partition('1 9', 'h2')]],
+  },
+  'signature-resolves': {
+    given: [sign('h1 20', 'x')],
+    good: [[result(ok({ isValid: true }))], [result(NOT_FOUND), fault('kill', '22 30', 'h2')]],
+    bad: [
+      [result(NOT_FOUND)],
+      [result(NOT_FOUND), partition('19 30', 'h1')],
+      [result(NOT_FOUND), fault('kill', '19 30', 'h3')],
+      [result(NOT_FOUND), fault('kill', '1 19', 'h1'), fault('kill', '26 30', 'h1')],
+    ],
   },
   'signatures-converge': {
     given: [settled('h1 99', 'x')],
@@ -548,6 +579,13 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     given: [op('h1 2', 'sign', request, LOST)],
     good: [[partition('1 9', 'h1')], [partition('1 9', 'h2', 'h3')]],
     bad: [[], [partition('1 9', 'h2')]],
+  },
+  'rules-enforced': {
+    good: [
+      [forbidden({ result: 'failed', code: 'FORBIDDEN' })],
+      [forbidden(LOST), partition('1 9', 'h1')],
+    ],
+    bad: [[forbidden(ok({})), partition('1 9', 'h1')], [forbidden(TIMEOUT)]],
   },
   'sessions-end': {
     good: [
@@ -746,6 +784,17 @@ describe('the report', () => {
       'conflict-reported',
     ]);
     expect(violations).toMatchObject([{ property: 'conditional-linear' }]);
+  });
+
+  it('counts the requests that shared a session, and those that a fault interrupted', () => {
+    const counts = new Counts();
+    const shared = [sign('h1 1', 'x'), sign('h2 3', 'x'), sign('h1 1', 'y', { path: 'm/0/1' })];
+    const alone = sign('h1 4 6', 'z', { path: 'm/0/2', sessionId: 't' });
+    counts.add(historyOf([...shared, alone, partition('5 9', 'h2')]), []);
+    expect(counts.format()).toContain(
+      'signatures of frost: 2 of 3 shared a session; the largest had 2',
+    );
+    expect(counts.interrupted).toEqual({ sign: 1, read: 0, write: 0 });
   });
 
   it('counts results, and names the kinds of operation that never succeeded', () => {

@@ -19,6 +19,8 @@ const START_MS = 60_000;
 const ABSENCE_MS = 70_000;
 /** The faults that make a host unavailable to all others. */
 const OUTAGES = ['kill', 'pause', 'partition'];
+/** The faults that bring their own burst of requests. */
+const OWN_LOAD = ['burst', 'lossy-burst', 'flood'];
 const CLOCK_JUMPS_MS = [5_000, 20_000, 300_000, 7_200_000];
 /** The faults after which the checker expects no failed call. They need a current, stable cluster. */
 export const LOAD_FAULTS: readonly string[] = [...Object.keys(SLOWDOWNS), 'flood'];
@@ -231,6 +233,7 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Plan | Promise<Pl
 
 async function perform(round: Round, fault: string, { inject, ...plan }: Plan): Promise<void> {
   const hosts = plan.hosts.map(({ name }) => name);
+  if (!OWN_LOAD.includes(fault)) await round.startBurst();
   await round.recorder.record('fault', hosts.join(), { fault, ...plan, hosts }, async () => {
     await inject();
     return ok({});

@@ -45,6 +45,12 @@ export interface Session {
   readonly culprits: readonly string[];
 }
 
+export interface SignRequest {
+  readonly key: string;
+  readonly message: string;
+  readonly path?: string;
+}
+
 type StoredKind =
   'file' | 'large file' | 'history' | 'purge' | 'key' | 'signature' | 'certificate' | 'revocation';
 
@@ -86,8 +92,15 @@ interface Kinds {
   takeover: [Lease & { of: 'lock' | 'library lock' | 'value' }, object];
   encrypt: [{ address: string; value: string; reader: string }, object];
   decrypt: [{ address: string }, { value: string }];
-  sign: [{ key: string; message: string }, { signature: string; isValid: boolean }];
-  'final-signature': [{ key: string; message: string; signature: string; isAtAddress: boolean }];
+  sign: [
+    SignRequest,
+    { signature: string; isValid: boolean; sessionId: string; signers: readonly string[] },
+  ];
+  /** A request that the key's rules do not allow. */
+  'forbidden-sign': [SignRequest, object];
+  /** A read of a result's address after recovery, before the request is repeated. */
+  'read-result': [SignRequest, { isValid: boolean }];
+  'final-signature': [SignRequest & { signature: string; isAtAddress: boolean }];
   sessions: [{ sessions: readonly Session[] }];
   'create-key': [{ name: string; holders: readonly string[] }, { publicKey: string }];
   'final-keys': [{ publicKeys: readonly string[] }];
@@ -151,6 +164,9 @@ export interface History {
   readonly isMixed: boolean;
   readonly operations: readonly Operation[];
 }
+
+/** The `host` of an operation for which the client library chose the hosts. */
+export const LIBRARY = 'app';
 
 export const all = <K extends Kind>(history: History, kind: K): Operation<K>[] =>
   history.operations.filter((op) => op.kind === kind) as Operation<K>[];

@@ -1,6 +1,7 @@
 /** Counts operations, and formats counts and violations. */
 import { dueTakeovers } from './checks/leases.ts';
-import { all, type History, type Operation } from './history.ts';
+import { requestOf } from './checks/signatures.ts';
+import { all, type History, LIBRARY, type Operation, successes } from './history.ts';
 import type { Violation } from './properties.ts';
 
 const EXAMPLES = 2;
@@ -35,6 +36,10 @@ export function formatViolations(history: History, violations: readonly Violatio
 }
 
 function labelOf(op: Operation): string {
+  if (op.kind === 'sign' && 'key' in op.input && op.input.key.startsWith('burst-'))
+    return `sign ${op.input.key}`;
+  if (op.host === LIBRARY && 'address' in op.input && ['read', 'write'].includes(op.kind))
+    return `library ${op.kind}`;
   if ('what' in op.input) return `earlier ${op.input.what}`;
   if ('address' in op.input && op.input.address.startsWith('stored/')) return `${op.kind} stored`;
   if ('address' in op.input && op.kind === 'write' && op.input.address.startsWith('kept/'))
@@ -64,6 +69,11 @@ export class Counts {
   readonly seconds = { fill: 0, changes: 0, verify: 0 };
   /** The takeovers that had a time limit, and the longest time that one took beyond its TTL. */
   readonly takeovers = { timed: 0, duringFaults: 0, slowestMs: 0 };
+  /** For each key: the distinct signatures, and those whose session also signed another request. */
+  readonly signatures: Record<string, { total: number; shared: number; largestSession: number }> =
+    {};
+  /** The requests that were in flight when a fault began. */
+  readonly interrupted = { sign: 0, read: 0, write: 0 };
   readonly operations: Record<string, Record<Operation['result'], number>> = {};
   readonly faults: Record<string, number> = {};
   readonly violations: Record<string, number> = {};
@@ -83,6 +93,13 @@ export class Counts {
       if (faults.length > 0) takeovers.duringFaults++;
       const lateMs = Math.round(op.end - op.begin - op.input.ttlMs);
       takeovers.slowestMs = Math.max(takeovers.slowestMs, lateMs);
+    }
+    this.#countSessions(history);
+    const starts = all(history, 'fault').map(({ begin }) => begin);
+    for (const kind of ['sign', 'read', 'write'] as const) {
+      this.interrupted[kind] += all(history, kind).filter(({ begin, end }) =>
+        starts.some((start) => begin < start && start < end),
+      ).length;
     }
     for (const { property } of violations)
       this.violations[property] = (this.violations[property] ?? 0) + 1;
@@ -109,9 +126,27 @@ export class Counts {
       `rounds: ${this.rounds}; slowest recovery: ${this.slowestRecoverySeconds} s`,
       `seconds: ${list(this.seconds)}`,
       `takeovers: ${list(this.takeovers)}`,
+      ...Object.entries(this.signatures).map(
+        ([key, { total, shared, largestSession }]) =>
+          `signatures of ${key}: ${shared} of ${total} shared a session; the largest had ${largestSession}`,
+      ),
+      `in flight when a fault began: ${list(this.interrupted)}`,
       `faults: ${list(this.faults)}`,
       `violations: ${list(this.violations)}`,
     ].join('\n');
+  }
+
+  #countSessions(history: History): void {
+    const bySession = Map.groupBy(successes(history, 'sign'), ({ output }) => output.sessionId);
+    for (const signed of bySession.values()) {
+      const { key } = signed[0]!.input;
+      const { size } = new Set(signed.map(requestOf));
+      this.signatures[key] ??= { total: 0, shared: 0, largestSession: 0 };
+      const counts = this.signatures[key];
+      counts.total += size;
+      if (size > 1) counts.shared += size;
+      counts.largestSession = Math.max(counts.largestSession, size);
+    }
   }
 
   #count(label: string, { result }: Operation): void {

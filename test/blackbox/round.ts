@@ -13,6 +13,11 @@ const RECOVERY_MS = 120_000;
 const MIN_GOAL_MS = 15_000;
 /** The most actions of one client that wait for responses at once. */
 const MAX_PENDING = 3;
+/** The longest time that a fault waits for the bursts to get under way. */
+const BURST_START_MS = 1_500;
+
+/** Many requests at once. It calls `underWay` when some have ended, and others have not. */
+export type Burst = (underWay: () => void) => Promise<unknown>;
 
 /** Prepares a cluster once, and returns the function that runs the clients of each round. */
 export type Workload = (
@@ -40,6 +45,7 @@ export class Round {
   readonly #rate: number;
   readonly #faultsEnded = Promise.withResolvers<void>();
   readonly #background: Promise<unknown>[] = [];
+  readonly #bursts: Burst[] = [];
   #deadline = Infinity;
   #hasMissedGoal = false;
   #counter = 0;
@@ -90,6 +96,20 @@ export class Round {
       await Promise.race([sleep(delay), this.#faultsEnded.promise]);
     }
     await Promise.all(pending);
+  }
+
+  /** Starts a burst at random intervals, and before some faults, until the faults end. */
+  bursts(meanMs: number, burst: Burst): Promise<void> {
+    this.#bursts.push(burst);
+    return this.every(meanMs, () => burst(() => {}), 1);
+  }
+
+  /** Starts one workload's burst, and returns in its middle, so that a fault can interrupt it. */
+  async startBurst(): Promise<void> {
+    if (this.#bursts.length === 0) return;
+    const underWay = Promise.withResolvers<void>();
+    const burst = this.random.pick(this.#bursts)(underWay.resolve);
+    await Promise.race([this.waitAtMost(BURST_START_MS, burst), underWay.promise]);
   }
 
   /** Keeps `every` from starting actions during a task. */

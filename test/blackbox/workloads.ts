@@ -7,7 +7,9 @@ import * as files from './work/files.ts';
 import { leader } from './work/leader.ts';
 import { expiring, libraryLocks, locks } from './work/leases.ts';
 import { library } from './work/library.ts';
+import { libraryBursts } from './work/library-bursts.ts';
 import { members } from './work/members.ts';
+import { signBursts } from './work/sign-bursts.ts';
 import { keys, signatures } from './work/signatures.ts';
 import { stored } from './work/stored.ts';
 import { users } from './work/users.ts';
@@ -37,10 +39,18 @@ export const WORKLOADS: Readonly<Record<string, Entry>> = {
   'library-locks': { prepare: libraryLocks, needs: ['library-lock', 'takeover library lock'] },
   encryption: { prepare: encryption, needs: ['encrypt', 'decrypt'] },
   signatures: { prepare: signatures, needs: ['sign', 'final-signature', 'sessions'] },
+  'sign-bursts': {
+    prepare: signBursts,
+    needs: ['sign burst-frost', 'sign burst-ecdsa', 'read-result', 'final-signature'],
+  },
   keys: { prepare: keys, needs: ['create-key'] },
   channels: { prepare: channels, needs: ['publish', 'channel-event message'] },
   leader: { prepare: leader, needs: ['leader', 'leader-program'] },
   members: { prepare: members, needs: ['change-member admit', 'roster'] },
   users: { prepare: users, needs: ['add-user', 'user-request', 'remove-user'] },
   library: { prepare: library, needs: CALLS.map((call) => `library ${call}`) },
+  'library-bursts': {
+    prepare: libraryBursts,
+    needs: ['library read', 'library write', 'sign burst-guarded'],
+  },
 };

@@ -2,6 +2,7 @@
 import {
   all,
   type History,
+  LIBRARY,
   type Operation,
   type Success,
   successes,
@@ -46,7 +47,7 @@ function writeOf(attempts: Operation<'write'>[]): Write {
     end: isOpen ? Infinity : Math.max(...attempts.map((op) => op.end)),
     isConditional,
     isDefault: !isConditional && input.ack === undefined,
-    mayHaveCopies: !isConditional && hosts.size > 1,
+    mayHaveCopies: !isConditional && (hosts.size > 1 || hosts.has(LIBRARY)),
   };
 }
 

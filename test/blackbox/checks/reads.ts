@@ -1,5 +1,5 @@
 /** Checks of what reads and histories return. */
-import { all, successes } from '../history.ts';
+import { all, LIBRARY, successes } from '../history.ts';
 import { type Check, contradiction, disagreements } from './check.ts';
 import { excerpt, filesOf } from './file-model.ts';
 
@@ -35,7 +35,7 @@ export const readValid: Check = function* (history) {
 export const readMonotonic: Check = function* (history) {
   for (const { writes, reads } of filesOf(history)) {
     const seen = [...reads, ...writes.flatMap(({ acks }) => acks)];
-    for (const read of reads) {
+    for (const read of reads.filter(({ host }) => host !== LIBRARY)) {
       const newer = seen.find(
         (op) =>
           op.host === read.host && op.end < read.begin && op.output.version > read.output.version,

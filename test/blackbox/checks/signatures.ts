@@ -1,17 +1,28 @@
 /** Checks of signatures, sessions and keys. */
-import { all, majorityOf, type Operation, successes } from '../history.ts';
+import {
+  all,
+  type History,
+  majorityOf,
+  type Operation,
+  type SignRequest,
+  successes,
+} from '../history.ts';
 import { type Check, contradiction, disagreements, faultsAround, groups } from './check.ts';
 
 /** A slower request can mean that a host stalled for so long that the others signed without it. */
 const STALL_MS = 300;
 const SESSION_GRACE_MS = 20_000;
 const UNSUCCESSFUL = ['failed', 'expired', 'cancelled'];
+/** A host may need this long after its response to store a result. */
+const STORE_MS = 5_000;
+/** These faults only delay the publication of a result. */
+const DELAYS = ['pause', 'partition', 'one-way', 'link', 'flood'];
 
-const requestOf = ({ input }: Operation<'sign' | 'final-signature'>): string =>
-  `${input.key} ${input.message}`;
+export const requestOf = ({ input }: { readonly input: SignRequest }): string =>
+  `${input.key} ${input.path ?? 'm'} ${input.message}`;
 
 export const signatureValid: Check = (history) =>
-  successes(history, 'sign')
+  [...successes(history, 'sign'), ...successes(history, 'read-result')]
     .filter(({ output }) => !output.isValid)
     .map((op) => contradiction('the signature does not verify', op));
 
@@ -29,6 +40,32 @@ export const signatureStable: Check = function* (history) {
       if (overlap || [first, other].some(isDisturbed)) continue;
       yield contradiction('a repeated request got another signature', first, other);
     }
+  }
+};
+
+/** Returns the requests with a signature that no fault can have destroyed before its publication. */
+export function publishedRequests(history: History): Set<string> {
+  const faults = all(history, 'fault').filter(
+    ({ input }) => !input.isSlowdown && !DELAYS.includes(input.fault),
+  );
+  const published = successes(history, 'sign').filter((op) => {
+    const involved = [op.host, ...op.output.signers];
+    return !faults.some(
+      ({ begin, end, input }) =>
+        begin < op.end + STORE_MS &&
+        end > op.begin &&
+        input.hosts.some((host) => involved.includes(host)),
+    );
+  });
+  return new Set(published.map(requestOf));
+}
+
+export const signatureResolves: Check = function* (history) {
+  const published = publishedRequests(history);
+  for (const op of all(history, 'read-result')) {
+    if (op.result === 'ok' || !published.has(requestOf(op))) continue;
+    const signed = successes(history, 'sign').find((one) => requestOf(one) === requestOf(op))!;
+    yield contradiction("a result's address does not resolve after recovery", signed, op);
   }
 };
 
@@ -54,6 +91,18 @@ export const signingAvailable: Check = function* (history) {
     if (healthy.includes(op.host) && healthy.length >= majorityOf(history.hosts)) {
       yield contradiction('signing failed although enough holders were online', op, ...faults);
     }
+  }
+};
+
+export const rulesEnforced: Check = function* (history) {
+  for (const op of all(history, 'forbidden-sign')) {
+    if (op.result === 'ok') yield contradiction("a request was signed against the key's rules", op);
+    else if (
+      op.result === 'unknown' &&
+      op.code !== 'BUSY' &&
+      faultsAround(history, op).length === 0
+    )
+      yield contradiction('a forbidden request got no refusal', op);
   }
 };
 

@@ -36,13 +36,17 @@ export interface LoadResult {
 const LOGIN_FILE = 'application.login';
 
 /** Starts a program of this folder. Its arguments are the library's file and a login file. */
-export function spawnWithLibrary(laptop: Host, file: string): ChildProcess {
+export function spawnWithLibrary(
+  laptop: Host,
+  file: string,
+  { build = laptop.build, loginFile = LOGIN_FILE } = {},
+): ChildProcess {
   const [program, ...args] = [
     ...laptop.place.prefix,
     process.execPath,
     join(import.meta.dirname, file),
-    join(laptop.build.program, '../../dist/client/node.js'),
-    join(laptop.home, LOGIN_FILE),
+    join(build.program, '../../dist/client/node.js'),
+    join(laptop.home, loginFile),
   ];
   const child = spawn(program!, args, {
     env: { PATH: process.env.PATH, HOME: laptop.home },

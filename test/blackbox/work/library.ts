@@ -1,7 +1,7 @@
 /** Calls through the client library, which chooses the hosts and retries by itself. */
 import { type Application, CALLS, type Call } from '../harness/application.ts';
 import { failuresOf } from '../harness/load.ts';
-import { must, type Outcome, ok } from '../history.ts';
+import { LIBRARY, must, type Outcome, ok } from '../history.ts';
 import type { Round, Workload } from '../round.ts';
 import { recordVoters } from './members.ts';
 
@@ -24,7 +24,7 @@ export const library: Workload = async (cluster) => {
         const input = { call };
         round.recorder.operations.push({
           kind: 'call',
-          host: 'app',
+          host: LIBRARY,
           begin,
           end,
           input,
@@ -53,7 +53,7 @@ export async function flood(
   application: Application,
   calls: readonly Call[],
 ): Promise<void> {
-  await round.recorder.record('flood', 'app', { calls, count: FLOOD_CALLS }, async () => {
+  await round.recorder.record('flood', LIBRARY, { calls, count: FLOOD_CALLS }, async () => {
     const pace = { count: FLOOD_CALLS, inFlight: FLOOD_CALLS };
     const { samples, connections } = await application.run({
       calls,
