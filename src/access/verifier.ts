@@ -155,14 +155,33 @@ export class StatementVerifier {
   readonly #clusterId: ClusterId;
   readonly #verifyIdToken: IdTokenVerifier;
   readonly #delegations = new BoundedMap<string, LoginKeyOwner>(CACHED_DELEGATIONS);
+  readonly #requests = new WeakMap<Uint8Array, Promise<Verified<unknown>>>();
 
   constructor(clusterId: ClusterId, verifyIdToken: IdTokenVerifier) {
     this.#clusterId = clusterId;
     this.#verifyIdToken = verifyIdToken;
   }
 
-  /** @throws BAD_MESSAGE, UNAUTHORISED, and the errors of {@link IdTokenVerifier}. */
-  async verify<Kind extends StatementKind>(
+  /**
+   * @param bytes must not change afterwards. A request is verified once for all callers with this array.
+   * @throws BAD_MESSAGE, UNAUTHORISED, and the errors of {@link IdTokenVerifier}.
+   */
+  verify<Kind extends StatementKind>(
+    kind: Kind,
+    bytes: Uint8Array,
+  ): Promise<Verified<Statements[Kind]>> {
+    if (kind !== 'request') return this.#verify(kind, bytes);
+    const verified = this.#requests.getOrInsertComputed(bytes, () =>
+      this.#verify(kind, bytes).catch((thrown: unknown) => {
+        // An identity provider may be reachable next time.
+        this.#requests.delete(bytes);
+        throw thrown;
+      }),
+    );
+    return verified as Promise<Verified<Statements[Kind]>>;
+  }
+
+  async #verify<Kind extends StatementKind>(
     kind: Kind,
     bytes: Uint8Array,
   ): Promise<Verified<Statements[Kind]>> {

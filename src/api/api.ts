@@ -37,7 +37,7 @@ export interface RequestBody {
 /** A request that a front end has authenticated. Nothing else about it has been checked. */
 export interface ApiRequest extends MeteredRequest {
   readonly grant: Grant;
-  readonly identity?: ClientIdentity;
+  readonly identity?: ClientIdentity | undefined;
   /** Names the request in an authorization error, such as `POST /v1/keys/release/stop`. */
   readonly label: string;
   readonly params?: Call['params'];

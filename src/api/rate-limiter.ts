@@ -33,7 +33,7 @@ export interface MeteredRequest {
    * Registers a listener that is called when the response ends, with the number of transferred
    * bytes that have not been charged yet.
    */
-  onTransferred?(listener: (bytes: number) => void): void;
+  readonly onTransferred?: ((listener: (bytes: number) => void) => void) | undefined;
 }
 
 export class ApiRateLimiter {

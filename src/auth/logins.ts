@@ -25,7 +25,7 @@ import type { StatementVerifier } from '../access/verifier.ts';
 import type { AuditEvent } from '../audit/row.ts';
 import { REPORT_INTERVAL_MS } from '../audit/violations.ts';
 import type { PeerId } from '../base/brands.ts';
-import { sha256, toHex, utf8Bytes } from '../base/bytes.ts';
+import { sha256, toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LOG_IN_AGAIN } from '../base/hints.ts';
 import { isoTime } from '../base/iso-time.ts';
@@ -131,7 +131,7 @@ export class Logins {
     const secret = Buffer.from(random.bytes(32)).toString('base64url');
     const endMs = endOf({ identity, rights });
     const expiresMs = Math.floor(Math.min(clock.wallMs() + LOGIN_LIMITS.tokenMs, endMs));
-    const hash = sha256(utf8Bytes(secret));
+    const hash = sha256(secret);
     const entry = { id, hash, identity, expiresMs, rights, end: new AbortController() };
     this.#add(entry);
     this.#audit(entry);
@@ -143,7 +143,7 @@ export class Logins {
     const given = parseBearer(bearer);
     const entry = given && this.#byId.get(given.id);
     if (given === undefined || entry === undefined) return undefined;
-    if (!timingSafeEqual(sha256(utf8Bytes(given.secret)), entry.hash)) return undefined;
+    if (!timingSafeEqual(sha256(given.secret), entry.hash)) return undefined;
     if (this.#deps.clock.wallMs() >= entry.expiresMs || !this.#refresh(entry)) return undefined;
     const own = this.#byUser.get(nameOf(entry));
     own?.delete(entry);

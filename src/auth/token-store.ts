@@ -19,7 +19,7 @@
 import { timingSafeEqual } from 'node:crypto';
 import { z } from 'zod';
 import type { KeyId } from '../base/brands.ts';
-import { compareText, sha256, toHex, utf8Bytes } from '../base/bytes.ts';
+import { compareText, sha256, toHex } from '../base/bytes.ts';
 import { coarseClock } from '../base/coarse-clock.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { durationText } from '../base/duration-text.ts';
@@ -395,7 +395,7 @@ export class TokenStore {
   check(bearer: string): StoredGrant | undefined {
     const given = parseBearer(bearer);
     const entry = given && this.#entries.get(given.id);
-    const hash = sha256(utf8Bytes(given?.secret ?? ''));
+    const hash = sha256(given?.secret ?? '');
     const matches = timingSafeEqual(hash, entry?.hash ?? DUMMY_HASH);
     if (entry === undefined || !matches || entry.isRevoked) return undefined;
     if (this.#isExpired(entry.info)) throw expired(entry.info);
@@ -452,7 +452,7 @@ export class TokenStore {
     const createdMs = Math.floor(clock.wallMs());
     const expiresMs = Math.floor(createdMs + ttlMs);
     const info = { id, name, may, createdMs, expiresMs, usedMs: null, isSuspended: false };
-    const hash = sha256(utf8Bytes(secret));
+    const hash = sha256(secret);
     const entry = { info, hash, end: new AbortController(), isDirty: false };
     return { entry, issued: { id, secret, info } };
   }

@@ -151,7 +151,7 @@ interface Properties<Query, Body, Response, Needs> {
   readonly body?: Body;
   /**
    * Accepts a binary body in place of the structured one. `buffer` delivers it as `Call.bytes`,
-   * `stream` as `Call.stream`, and `message` as bytes up to 1 MiB and as a stream above that.
+   * `stream` as `Call.stream` unless it is small, and `message` as bytes up to 1 MiB and as a stream above that.
    */
   readonly binary?: 'buffer' | 'stream' | 'message';
   /** Schema of the result, if it is JSON. It gives types and documentation, and is not enforced. */

@@ -7,6 +7,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { hostname } from 'node:os';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { rankAddresses } from '../../system/address-ranking.ts';
 import { localAddresses } from '../../system/local-addresses.ts';
@@ -58,10 +59,17 @@ export class HostNames {
   }
 }
 
+/** Every request would otherwise parse its `Host` header and each of this host's names as a URL. */
+const parsedNames = new BoundedMap<string, string>(256);
+
 /** Returns the lower-case name from `name` or `name:port`, or undefined if it is malformed. */
 function nameOf(host: string): string | undefined {
+  const known = parsedNames.get(host);
+  if (known !== undefined) return known;
   const url = /[/?#@\\\s]/.test(host) ? null : URL.parse(`http://${host}`);
-  return url?.hostname.replace(/^\[|\]$/g, '');
+  const name = url?.hostname.replace(/^\[|\]$/g, '');
+  if (name !== undefined) parsedNames.set(host, name);
+  return name;
 }
 
 export interface RequestHead {

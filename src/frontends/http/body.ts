@@ -5,6 +5,7 @@
  */
 
 import type { IncomingMessage } from 'node:http';
+import type { RequestBody } from '../../api/api.ts';
 import { isDiscarded } from '../../auth/listener/lingering-close.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
@@ -25,6 +26,9 @@ export const CONFLICTS_HEADER = 'bzzz-conflicts';
 export const CONSISTENT_HEADER = 'bzzz-consistent';
 /** `true` if a download may be out of date, and otherwise absent. */
 export const STALE_HEADER = 'bzzz-stale';
+
+/** Content of up to this size is cheaper to buffer than to stream. */
+const BUFFERED_BYTES = 32_768;
 
 const beforeReading = new WeakMap<IncomingMessage, () => void>();
 
@@ -107,13 +111,16 @@ const messageTooLarge = (): BzzzError =>
   );
 
 /**
- * Streams content to store.
+ * Streams content to store, unless it is small.
  * @throws TOO_LARGE if the declared length exceeds the limit; the errors of `streamBody`.
  */
-export function contentBody(incoming: IncomingMessage) {
+export async function contentBody(incoming: IncomingMessage): Promise<RequestBody> {
   const declared = incoming.headers['content-length'];
   const streamBytes = declared === undefined ? undefined : Number(declared);
   if ((streamBytes ?? 0) > LIMITS.chunkedBytes) throw contentTooLarge();
+  // A client that waits for `100 Continue` gets it only after its address was authorized.
+  if (streamBytes !== undefined && streamBytes <= BUFFERED_BYTES && !beforeReading.has(incoming))
+    return { bytes: await readBody(incoming, streamBytes) };
   return { stream: streamBody(incoming, LIMITS.chunkedBytes, contentTooLarge), streamBytes };
 }
 

@@ -15,6 +15,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { parseJsonBytes } from '../../base/json-text.ts';
 import type { Clock } from '../../base/ports.ts';
 import { KEY_NAME_HEADER } from '../../client/key-selection.ts';
+import { onAbort } from '../../client/signals.ts';
 import { IDEMPOTENCY_HEADER } from '../../schemas/idempotency-key.ts';
 import { excessOf, measureJson } from '../../system/limits/measure.ts';
 import { contentBody, messageBody, readBody } from './body.ts';
@@ -38,19 +39,21 @@ export function apiRequest(
   clock: Clock,
 ): ApiRequest {
   const { incoming, outgoing } = c.env;
+  // Node joins the values of a repeated header, except for cookies.
+  const header = (field: string) => incoming.headers[field] as string | undefined;
   return {
     grant: c.get('grant'),
-    identity: clientIdentity(c.get('grant'), (header) => c.req.header(header)),
+    identity: clientIdentity(c.get('grant'), header),
     sender: senderOf(c),
     name,
     label: `${name.split(' ')[0]} ${c.req.path}`,
     params: c.req.param(),
     query: c.req.query() as Record<string, string>,
-    idempotencyKey: c.req.header(IDEMPOTENCY_HEADER),
+    idempotencyKey: header(IDEMPOTENCY_HEADER),
     signal: abortSignal(c),
     async readBody() {
       const body = await parseBody(operation, incoming);
-      return { ...body, value: withHeaderKey(name, body.value, c.req.header(KEY_NAME_HEADER)) };
+      return { ...body, value: withHeaderKey(name, body.value, header(KEY_NAME_HEADER)) };
     },
     peekBody: () => peekBody(operation, incoming, clock),
     // Bodies may be streamed, so their size is known only when the response ends.
@@ -106,15 +109,13 @@ function abortSignal(c: HttpContext): AbortSignal {
   const abort = new AbortController();
   // Avoid `AbortSignal.any`, which would keep each request's signal in memory for as long as the
   // token lives.
-  const onRevoked = (): void => abort.abort(tokenEnded?.reason);
+  const stopListening = onAbort(() => abort.abort(tokenEnded?.reason), tokenEnded);
   const onClose = (): void => {
-    tokenEnded?.removeEventListener('abort', onRevoked);
+    stopListening();
     if (!outgoing.writableFinished) {
       abort.abort(new BzzzError('INTERRUPTED', 'the client disconnected'));
     }
   };
-  if (tokenEnded?.aborted === true) onRevoked();
-  else tokenEnded?.addEventListener('abort', onRevoked, { once: true });
   if (outgoing.destroyed) onClose();
   else outgoing.once('close', onClose);
   return abort.signal;
@@ -172,6 +173,6 @@ function peekBody(operation: Operation, incoming: IncomingMessage, clock: Clock)
 
 /** The request id and timestamp for a response body. A well-formed `X-Request-Id` is echoed. */
 export function responseMeta(c: HttpContext, clock: Clock): { requestId: string; wallMs: number } {
-  const given = c.req.header('x-request-id') ?? '';
+  const given = String(c.env.incoming.headers['x-request-id'] ?? '');
   return { requestId: /^[\w.-]{1,64}$/.test(given) ? given : randomUUID(), wallMs: clock.wallMs() };
 }

@@ -15,6 +15,7 @@ import { isUnavailable } from '../../client/retry-policy.ts';
 import { readBody } from '../http/body.ts';
 import { errorHeaders } from '../http/envelopes.ts';
 import { parseJson } from '../http/request.ts';
+import { sendJson } from '../http/send-json.ts';
 import { checkTransitHeaders } from '../http/strict-request.ts';
 import { weightOf } from '../http-agent/listener.ts';
 import type { Backend } from '../transit/backend.ts';
@@ -43,6 +44,7 @@ function backendOf({ clock, calls }: AppDeps, c: AgentContext, isAuthenticated: 
   return {
     clock,
     errorHeaders: (error) => errorHeaders(error, undefined),
+    send: (body, status = 200, headers) => sendJson(c.env, status, JSON.stringify(body), headers),
     async readJson() {
       const bytes = await readBody(c.env.incoming, limit.bytes);
       return bytes.length === 0 ? null : parseJson(bytes, limit);
@@ -79,7 +81,7 @@ export function agentApp(deps: AppDeps): RequestListener {
     const { incoming, outgoing } = c.env;
     const isAuthenticated = deps.hasToken(incoming);
     const kind = isAuthenticated ? 'authenticated' : 'anonymous';
-    c.header('cache-control', 'no-store');
+    outgoing.setHeader('cache-control', 'no-store');
     const weight = isAuthenticated ? weightOf(incoming) : 1;
     running[kind] += weight;
     try {

@@ -60,6 +60,8 @@ export interface Backend {
   /** Reads the body as JSON, whatever its content type. An empty body is null. */
   readJson(): Promise<unknown>;
   errorHeaders(error: BzzzError): Record<string, string>;
+  /** Responds with JSON, by default with the status 200. */
+  send(body: object, status?: number, headers?: Record<string, string>): Response;
 }
 
 export interface TransitRoute {

@@ -22,7 +22,7 @@ import type { Backend, CallName, Results } from './backend.ts';
 import { transitRoute } from './routes.ts';
 
 /** What the HTTP front end supplies for one request. */
-export interface TransitDeps extends Pick<Backend, 'clock' | 'errorHeaders'> {
+export interface TransitDeps extends Pick<Backend, 'clock' | 'errorHeaders' | 'send'> {
   readonly api: Api;
   /** Translates the request for `Api.invoke`. Call it only after authentication. */
   apiRequest(name: string, operation: Operation): ApiRequest;
@@ -68,27 +68,32 @@ export function transitEndpoint(deps: TransitDeps, c: Context): TransitEndpoint 
   const operation: Operation = CALLS[route.call].operation(receivedAt, 'anyone');
 
   function backend(grant: Grant): Backend {
-    const { onTransferred, ...request } = deps.apiRequest(name, operation);
+    const { identity, sender, signal, onTransferred } = deps.apiRequest(name, operation);
     return {
       clock: deps.clock,
       errorHeaders: deps.errorHeaders,
+      send: deps.send,
       readJson: () => deps.readJson(operation.budget.request),
       invoke(call, respond) {
         const item: ApiRequest = {
-          ...request,
-          ...(call.isLaterItem ? { batch: {} } : onTransferred && { onTransferred }),
+          grant,
+          identity,
+          sender,
+          signal,
+          name,
           label,
+          batch: call.isLaterItem ? {} : undefined,
+          onTransferred: call.isLaterItem ? undefined : onTransferred,
           params: {
             ...(call.key !== undefined && { name: call.key }),
             ...(call.predecessors?.length && { predecessors: call.predecessors.join() }),
           },
           query: {},
           checkSyntax() {
-            deps.checkHeaders();
+            if (!call.isLaterItem) deps.checkHeaders();
             call.checkSyntax?.();
           },
           readBody: async () => ({ value: await call.readBody?.() }),
-          peekBody: async () => undefined,
         };
         return deps.api.invoke(CALLS[call.name].operation(receivedAt, grant), item, respond);
       },

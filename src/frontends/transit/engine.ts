@@ -68,14 +68,13 @@ export async function serveEngine(
   }
   const first = await invoke(readFirst, { checkSyntax });
   if (batch !== undefined)
-    return sendBatch(backend, c, verb, batch, [first, ...(await Promise.all(others))]);
+    return sendBatch(backend, verb, batch, [first, ...(await Promise.all(others))]);
   if ('error' in first) throw first.error;
-  return c.json(envelope('transit', first.data));
+  return backend.send(envelope('transit', first.data));
 }
 
 function sendBatch(
-  { errorHeaders }: Backend,
-  c: Context,
+  { errorHeaders, send }: Backend,
   verb: Verb,
   { references, partialStatus }: NonNullable<Items['batch']>,
   outcomes: readonly Outcome[],
@@ -92,9 +91,9 @@ function sendBatch(
     reference: references[i],
   }));
   const body = envelope('transit', { batch_results: results });
-  if (error === undefined || !verb.batch?.setsStatus) return c.json(body);
-  if (hasSuccess && partialStatus !== undefined) return c.json(body, partialStatus as 200);
+  if (error === undefined || !verb.batch?.setsStatus) return send(body);
+  if (hasSuccess && partialStatus !== undefined) return send(body, partialStatus);
   // Errors of the client take precedence, because a retry cannot resolve them.
-  if (errors.some((one) => transitStatus(one) < 500)) return c.json(body, 400);
-  return c.json(body, transitStatus(error) as 503, errorHeaders(error));
+  if (errors.some((one) => transitStatus(one) < 500)) return send(body, 400);
+  return send(body, transitStatus(error), errorHeaders(error));
 }
