@@ -47,7 +47,7 @@ export interface RequestedSignature {
  */
 export type Subject =
   | ({ readonly action: 'sign'; readonly key: string } & RequestedSignature)
-  /** Covers each of its items, and can get no approvals. Only hosts with the tag `sign-lists/1` read it. */
+  /** Covers each of its items, and can get no approvals. Only hosts with the tag `groups/1` read it. */
   | {
       readonly action: 'sign-list';
       readonly key: string;

@@ -21,10 +21,11 @@ export const omittedByPreviousRelease = <T>(schema: { exactOptional(): T }): T =
 export const readByPreviousRelease = <T>(schema: T): T => schema;
 
 /**
- * A holder of 0.7 lacks the tag `groups/1`. It reads only signing proposals of version 1
- * (mpc/protocols/sign/legacy.ts), and issues at most this many nonce pairs at once.
+ * A holder of 0.7 issues few nonce pairs at once, and reads only signing proposals of version 1. With
+ * `takesLists` go mpc/protocols/sign/legacy.ts and what only it uses: `SingleItemFields`, and the
+ * envelopes in mpc/sessions/meta.ts and origin.ts. Stored sessions still need the schema.
  */
-export const SINGLE_ITEM_HOLDERS = { batchPairs: 32 } as const;
+export const SINGLE_ITEM_HOLDERS = { lackedTag: 'groups/1', batchPairs: 32 } as const;
 
 /** A host of 0.7 requires this field in an announcement, but does not read it. */
 export const ANNOUNCED_CONFIG_HASH = { configHash: '' } as const;

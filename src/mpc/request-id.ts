@@ -7,7 +7,7 @@
 import type { ClusterId, KeyId, RequestId } from '../base/brands.ts';
 import { taggedHashHex } from '../base/bytes.ts';
 import { optionsOf } from './signing-options.ts';
-import type { WireOptions } from './types.ts';
+import type { SignProposal, WireOptions } from './types.ts';
 
 /** The values that identify a signing request. */
 export interface RequestParts extends WireOptions {
@@ -27,3 +27,12 @@ export function requestIdOf(request: RequestParts): RequestId {
   if (hash !== undefined) return id('bzzz/request/2', hash, path.join('/'));
   return path.length === 0 ? id('bzzz/request/1') : id('bzzz/request/3', path.join('/'));
 }
+
+/** Returns the request id of each item. */
+export const requestIdsOf = ({
+  clusterId,
+  keyId,
+  purpose,
+  items,
+}: SignProposal): readonly RequestId[] =>
+  items.map((item) => requestIdOf({ clusterId, keyId, purpose, ...item }));

@@ -9,7 +9,6 @@ import { ACCESS_LIMITS } from '../../access/types.ts';
 import { loginOf } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
 import { sendAlone } from '../../base/batches.ts';
-import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LOGIN_COMMAND } from '../../base/hints.ts';
@@ -17,6 +16,7 @@ import { pendingContent, pendingRequest } from '../../mpc/api/approval-schemas.t
 import { denyRequest } from '../../mpc/api/requests.ts';
 import type { DecisionView } from '../../mpc/api/responses.ts';
 import type { Caller } from '../../mpc/protocols/decrypt/service.ts';
+import { takesLists } from '../../mpc/protocols/sign/plan-signature.ts';
 import type { Node } from '../../node/node.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 
@@ -59,11 +59,10 @@ export async function useEvidence<Result extends object | undefined>(
  */
 export function checkSharedEvidence(node: Node, key: string, own: string | undefined): void {
   if (own !== undefined) throw new BzzzError('BAD_REQUEST', 'the request has evidence twice');
-  const { name, guard, parties } = node.party.findKey(key);
+  const found = node.party.findKey(key);
+  const { name, guard } = found;
   if (guard === undefined) return;
-  const canRead = ({ peerId }: { readonly peerId: string }): boolean =>
-    node.network.tags.supports(peerId as PeerId, 'sign-lists/1');
-  if (guard.approvals > 0 || !parties.every(canRead))
+  if (guard.approvals > 0 || !takesLists(found, node.network))
     throw sendAlone('BAD_REQUEST', `key ${name} needs a signed request for each message`);
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClusterId, RequestId } from '../../base/brands.ts';
-import { equalBytes, sha256 } from '../../base/bytes.ts';
+import { sha256 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseKeccakMessage } from '../../formats/ethereum/parse.ts';
@@ -12,9 +12,9 @@ import { parseMessage } from '../../formats/parse-message.ts';
 import { describeDigest, describeRaw, rawMessage } from '../../formats/raw.ts';
 import { isStandardSuite, type ParsedMessage } from '../../formats/types.ts';
 import type { Message } from '../../threshold/types.ts';
-import { requestIdOf } from '../request-id.ts';
-import { optionsOf, wireOptions } from '../signing-options.ts';
-import type { KeyInfo, Origin, ProposedItem, SigningOptions, SignProposal } from '../types.ts';
+import { requestIdOf, requestIdsOf } from '../request-id.ts';
+import { wireOptions } from '../signing-options.ts';
+import type { KeyInfo, Origin, SigningOptions, SignProposal } from '../types.ts';
 import type { Clearance } from './authority.ts';
 import { withAccount } from './ecdsa-request.ts';
 import { type PreparedSigning, prepareSigning } from './request-options.ts';
@@ -158,20 +158,14 @@ export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): v
  * (invariant S2).
  */
 export function checkItems(
-  { items }: SignProposal,
-  requests: readonly Pick<SigningRequest, 'messageHash' | 'options' | 'requestId'>[],
+  proposal: SignProposal,
+  requests: readonly Pick<SigningRequest, 'requestId'>[],
 ): void {
-  const matches = (item: ProposedItem, position: number): boolean => {
-    const [request, { hash, path }] = [requests[position], optionsOf(item)];
-    return (
-      request !== undefined &&
-      equalBytes(request.messageHash, item.messageHash) &&
-      request.options.hash === hash &&
-      request.options.path.join() === path.join()
-    );
-  };
-  if (requests.length !== items.length || !items.every(matches))
+  const proposed = requestIdsOf(proposal);
+  const matches = (id: RequestId, position: number): boolean =>
+    id === requests[position]?.requestId;
+  if (requests.length !== proposed.length || !proposed.every(matches))
     throw new BzzzError('BAD_MESSAGE', 'message does not match the hash in the signing request');
-  if (new Set(requests.map(({ requestId }) => requestId)).size < requests.length)
+  if (new Set(proposed).size < proposed.length)
     throw new BzzzError('BAD_MESSAGE', 'a signing request is listed more than once');
 }

@@ -202,7 +202,7 @@ export class SessionStore {
   }
 
   /**
-   * Adds a session. For a known session, it can only add a missing `meta` or `client`, and change
+   * Adds a session. For a known session, it can only add a missing `meta`, `notes` or `client`, and change
    * `participating` or `evidence` from false to true.
    * @param needed the number of parties that must join.
    */
@@ -220,7 +220,8 @@ export class SessionStore {
     const note = { ...(meta !== undefined && { meta }), ...(notes && { notes }) };
     if (before !== undefined && (before.record.taking || !options.participating)) {
       const evidence = before.record.evidence || options.evidence === true;
-      const isChanged = meta !== before.record.meta || evidence !== before.record.evidence;
+      const isNoted = meta !== before.record.meta || (notes !== undefined && !before.record.notes);
+      const isChanged = isNoted || evidence !== before.record.evidence;
       const record = { ...before.record, ...note, evidence };
       if (isChanged || client !== before.client) this.#set({ ...before, record, client });
       if (isChanged) await this.#deps.kv.put(recordKey(signed), encode(record), { retry: true });

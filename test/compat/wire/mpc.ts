@@ -30,7 +30,7 @@ import {
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { inventoryRpc, keyRecoveryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
-import { readItems, writeItems } from '../../../src/mpc/protocols/sign/details.ts';
+import { receiveItems, writeItems } from '../../../src/mpc/protocols/sign/details.ts';
 import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import {
@@ -725,8 +725,8 @@ const detailsSample = sample(
   (details) => {
     const items = sentItems.map(({ message }) => ({ messageHash: sha256(message) }));
     const list = { ...signingFields, v: 2, items, detailsHash: sha256(details) } as const;
-    const body = { ...proposeBody, ...writeItems(sentItems), details };
-    return readItems(self, signProposal(list, ada), body, quietLogger);
+    const body = { v: 1 as const, ...proposeBody, ...writeItems(sentItems), details };
+    return receiveItems(self, signProposal(list, ada), body, quietLogger);
   },
 );
 const firstEvent = signEvent(clusterId, ada, sid, undefined, { kind: 'joined', timeMs, data: {} });

@@ -11,14 +11,14 @@ import {
   hashRequest,
 } from '../../../src/mpc/policy/request.ts';
 import { parseOptions } from '../../../src/mpc/policy/request-options.ts';
-import { requestIdsOf, signProposal } from '../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
 import {
   openResult,
   resultRecord,
   signResult,
   verifyResult,
 } from '../../../src/mpc/protocols/sign/machine/result.ts';
-import { requestIdOf } from '../../../src/mpc/request-id.ts';
+import { requestIdOf, requestIdsOf } from '../../../src/mpc/request-id.ts';
 import type { KeyInfo, SigningOptions, SignProposal } from '../../../src/mpc/types.ts';
 import { encodeSignature, signatureToDer } from '../../../src/threshold/suites/ecdsa-encoding.ts';
 import { suiteOf } from '../../../src/threshold/suites/index.ts';

@@ -25,7 +25,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
 function setUp() {
   const clock = testClock();
   const groups: number[][] = [];
-  const ends: (() => void)[] = [];
+  const ends: { end: () => void; left: number }[] = [];
   const failures: Error[] = [];
   const queue = new RequestQueue<number>({
     clock,
@@ -37,7 +37,7 @@ function setUp() {
       if (failure) throw failure;
       const items = group.map(({ request }) => Number(request.requestId));
       groups.push(items);
-      return { items, onEnd: (end) => ends.push(end) };
+      return { items, onItemEnd: (end) => ends.push({ end, left: items.length }) };
     },
   });
   /** Queues a stub with only the fields that the queue reads. */
@@ -53,8 +53,9 @@ function setUp() {
     } as unknown as CheckedRequest;
     return queue.enter({ request, tag: { bytes: undefined } }, signal);
   };
-  const end = async (session: number): Promise<void> => {
-    ends[session]!();
+  /** Ends all but `spared` of a session's items. */
+  const end = async (session: number, spared = 0): Promise<void> => {
+    for (const one = ends[session]!; one.left > spared; one.left--) one.end();
     await nextTurn();
   };
   /** Starts as many sessions as may compute at once. */
@@ -68,7 +69,7 @@ function setUp() {
 describe('P3: the request queue', () => {
   it('runs a limited number of sessions, queues the next in order and rejects the rest', async () => {
     const { queue, groups, enter, end } = setUp();
-    const { sessions, waiting } = QUEUE_LIMITS;
+    const { computingFull: sessions, waiting } = QUEUE_LIMITS;
     await Promise.all(range(0, sessions).map((n) => enter(n, ALONE)));
     const queued = range(sessions, waiting).map((n) => enter(n, ALONE));
     expect(await codeOf(enter(-1))).toBe('BUSY');
@@ -80,6 +81,29 @@ describe('P3: the request queue', () => {
     for (const session of range(1, waiting - 1)) await end(session);
     expect(await Promise.all(queued)).toEqual(range(sessions, waiting));
     expect([queue.waiting, groups.flat()]).toEqual([0, range(0, sessions + waiting)]);
+  });
+
+  it('lets requests pass slow sessions, up to a limit', async () => {
+    const { clock, groups, enter, end } = setUp();
+    for (const n of range(0, QUEUE_LIMITS.sessions + 1)) {
+      void enter(n);
+      await nextTurn();
+      await clock.advance(PATIENCE_MS);
+    }
+    expect(groups).toHaveLength(QUEUE_LIMITS.sessions);
+    await end(5);
+    expect(groups).toHaveLength(QUEUE_LIMITS.sessions + 1);
+  });
+
+  it('gives the places of finished ECDSA items to others, while one item is slow', async () => {
+    const { clock, groups, enter, end } = setUp();
+    const key = { ...KEY, suite: 'ecdsa-p256' };
+    for (const n of range(0, ATTEMPTS_PER_COORDINATOR + 3)) void enter(n, { key });
+    await nextTurn();
+    await clock.advance(PATIENCE_MS);
+    expect(groups.flat()).toHaveLength(ATTEMPTS_PER_COORDINATOR);
+    await end(0, 1);
+    expect(groups.at(-1)).toEqual(range(ATTEMPTS_PER_COORDINATOR, 3));
   });
 
   it('is separate for each key', async () => {

@@ -7,10 +7,11 @@ import { TOPIC_BUDGETS } from '../../../src/base/budgets.ts';
 import { equalBytes, sha256 } from '../../../src/base/bytes.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { ageIdentity } from '../../../src/formats/age-key.ts';
-import { isSigning, requestIdsOf } from '../../../src/mpc/proposal.ts';
+import { isSigning } from '../../../src/mpc/proposal.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
-import { readItems } from '../../../src/mpc/protocols/sign/details.ts';
+import { receiveItems } from '../../../src/mpc/protocols/sign/details.ts';
 import { signMessage, unpackResults } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { requestIdsOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { toMontgomery } from '../../../src/threshold/decrypt/age.ts';
 import { clusterId, forever, type TestCluster, type TestNode, until } from './cluster.ts';
@@ -83,7 +84,7 @@ describe("a user's request", () => {
     assert(isSigning(signed));
     expect([signed.proposal.v, bodies.length]).toEqual([v, 2]);
     for (const body of bodies)
-      expect(readItems(a.peerId, signed, body, a.deps.log)).toMatchObject([
+      expect(receiveItems(a.peerId, signed, body, a.deps.log)).toMatchObject([
         { evidence: undefined },
       ]);
   });

@@ -5,12 +5,8 @@ import { compareText } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import type { Signer } from '../../../src/base/ports.ts';
-import {
-  openProposal,
-  proposalDomain,
-  requestIdsOf,
-  signProposal,
-} from '../../../src/mpc/proposal.ts';
+import { openProposal, proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
+import { requestIdsOf } from '../../../src/mpc/request-id.ts';
 import type { KeygenProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testSigner } from '../../support/world.ts';
 import { asVersion1 } from '../protocols/sign/net.ts';

@@ -73,7 +73,7 @@ export function writeItems(
  * Reads the items of a proposal. The caller must compare the messages with their hashes.
  * @throws BAD_MESSAGE if the details are malformed, or are not those that the proposer signed.
  */
-export function readItems(
+export function receiveItems(
   from: PeerId,
   signed: SignedProposal<SignProposal>,
   body: ProposeBody,

@@ -12,7 +12,8 @@ import type { Evidence, VerifiedEvidence } from '../../policy/guard.ts';
 import { checkRequester } from '../../policy/policy.ts';
 import { needsConversion } from '../../policy/removed-rules.ts';
 import { checkItems, hashRequest, type SigningRequest } from '../../policy/request.ts';
-import { hasFlag, requestIdsOf } from '../../proposal.ts';
+import { hasFlag } from '../../proposal.ts';
+import { requestIdsOf } from '../../request-id.ts';
 import type { LateRefusal } from '../../runtime/kind.ts';
 import { verifyEvidence } from '../../runtime/users.ts';
 import { type ProposeBody, tryRead } from '../../runtime/wire.ts';
@@ -20,7 +21,7 @@ import type { ClientClaim } from '../../sessions/origin.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 import { checkItemUser } from './admit.ts';
 import type { SignContext } from './context.ts';
-import { readItems } from './details.ts';
+import { receiveItems } from './details.ts';
 import type { ReceivedItem } from './item-types.ts';
 import { isCoordinatorRequest } from './machine/machine.ts';
 import {
@@ -52,7 +53,7 @@ interface Frame {
  * still need this host for the other items.
  * @throws BAD_MESSAGE if a result does not belong to the proposal.
  */
-export async function acceptResults(
+export async function acceptLateResults(
   { from, signed, body, first }: Frame,
   sessions: Pick<SigningSessions, 'learnResult'>,
   context: SignContext,
@@ -64,7 +65,7 @@ export async function acceptResults(
   if (records === undefined || key === undefined) return false;
   if (records.length < proposal.items.length && from !== proposal.proposer) return false;
   checkRequester(key, proposal.proposer);
-  const items = readItems(from, signed, body, deps.log).flatMap((item, position) => {
+  const items = receiveItems(from, signed, body, deps.log).flatMap((item, position) => {
     const { message, shown, options, meta, origin } = item;
     if (message === null) return [];
     const content = { ...hashRequest(key, { message, shown, options }, clusterId), meta, origin };

@@ -7,6 +7,7 @@
 import { type Millis, millis } from '../../../base/brands.ts';
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { SINGLE_ITEM_HOLDERS } from '../../../base/previous-release.ts';
 import { checkMeta } from '../../api/meta-text.ts';
 import type { SignRequest } from '../../api/requests.ts';
 import type { Clearance } from '../../policy/authority.ts';
@@ -55,7 +56,8 @@ export interface CheckedRequest
 
 /**
  * Identifies one client request across its sessions. The `nonce` of each proposal that has it as the
- * only item starts with these random bytes, which are set when its first proposal is built.
+ * only item starts with these random bytes, which are set when its first proposal is built. A
+ * request without them has had no session yet.
  */
 export interface RequestTag {
   bytes: Uint8Array | undefined;
@@ -150,10 +152,18 @@ export interface TaggedRequest {
 /** Requests that share a session. They have the same key, shares and `fresh`. */
 export type Group = readonly [TaggedRequest, ...TaggedRequest[]];
 
-/** Whether every holder that can take part now reads proposals with a list of items. */
-export function takesLists({ parties }: KeyInfo, { tags, direct }: PartyDeps): boolean {
-  const lacking = parties.filter(({ peerId }) => !tags.supports(peerId, 'groups/1'));
-  return lacking.every(({ peerId }) => !direct.connected().includes(peerId));
+/**
+ * Whether every holder that can take part now reads lists: of a proposal's items, and of the messages
+ * in a user's signed request.
+ */
+export function takesLists(
+  { parties }: { readonly parties: readonly { readonly peerId: string }[] },
+  { tags, direct }: Pick<PartyDeps, 'tags' | 'direct'>,
+): boolean {
+  const holders = direct
+    .connected()
+    .filter((peer) => parties.some(({ peerId }) => peerId === peer));
+  return holders.every((peer) => tags.supports(peer, SINGLE_ITEM_HOLDERS.lackedTag));
 }
 
 /**

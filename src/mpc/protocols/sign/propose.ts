@@ -38,7 +38,8 @@ export function groupingOf(
   return {
     clock: deps.clock,
     nextTurn: deps.nextTurn,
-    // The policy program is told the session's id, and must decide before any message is sent.
+    // A download, a delegate's share and a CA's clearance each serve one request. The policy program
+    // is told the session's id, and must decide before any message is sent.
     isAlone: ({ key, message, share, clearance }) =>
       !(message instanceof Uint8Array) ||
       share !== undefined ||
@@ -83,7 +84,9 @@ async function propose(
   if (!first.fresh) session.onEnd(searchLater(session, session.items, context));
   return {
     items: session.items.map((item) => ({ session, item })),
-    onEnd: (callback) => session.onEnd(callback),
+    onItemEnd(callback) {
+      for (const item of session.items) item.onEnd(callback);
+    },
   };
 }
 

@@ -31,7 +31,7 @@ import type { RunningItem, SigningSessions } from './sessions.ts';
 /** How long a request that already has a result waits for the DHT. It covers a slow round trip. */
 const COMPARE_MS = 1_000;
 
-/** The longest wait for the outbox, if another host has the signature too. */
+/** The longest wait for the outbox. The other signers have the signature too. */
 const OUTBOX_WAIT_MS = 1_000;
 
 /** A signature. `cached` is true if it existed before the request. */
@@ -63,6 +63,8 @@ export class SignRequests {
   readonly #requested = new Map<string, SharedRequest>();
   readonly queue: RequestQueue<RunningItem>;
   readonly #rates: RateQueue;
+  /** For each write to the outbox, the wait that its results share. */
+  readonly #writes = new WeakMap<Promise<void>, Promise<void>>();
 
   constructor(context: SignContext, sessions: SigningSessions) {
     this.#context = context;
@@ -197,7 +199,7 @@ export class SignRequests {
       item.onEnd(searchLater(session, [item], this.#context));
       const outcome = await this.#endOf(running, request, signal, () => {});
       if (outcome.state === 'completed') {
-        await this.#persisted(outcome.result);
+        await this.#persisted();
         return { result: outcome.result, attempts: outcome.attempts, cached: false };
       }
     }
@@ -293,19 +295,19 @@ export class SignRequests {
     if (expired.length > 0) throw noSignature(session, request, expired, this.#context);
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     const { result, attempts } = outcome;
-    await this.#persisted(result);
+    await this.#persisted();
     // A result from another session means that a holder returned an existing signature.
     const existed = result.sid !== session.sid;
     return { result, attempts: existed ? 0 : attempts, cached: existed };
   }
 
-  /** Waits until the result is in the outbox. An overdue write is tolerated, like a failed one. */
-  async #persisted({ requestId, signers }: SignatureResult): Promise<void> {
-    const { results, deps, self } = this.#context;
-    const written = results.persisted(requestId);
-    if (signers.every((signer) => signer === self)) return written;
-    return new Promise((resolve, reject) => {
-      written.then(resolve, reject).then(deps.clock.after(OUTBOX_WAIT_MS, resolve));
+  /** Waits until the results are in the outbox. An overdue write is tolerated, like a failed one. */
+  #persisted(): Promise<void> {
+    const { results, deps } = this.#context;
+    return this.#writes.getOrInsertComputed(results.persisted(), (written) => {
+      const { promise, resolve, reject } = Promise.withResolvers<void>();
+      void written.then(resolve, reject).then(deps.clock.after(OUTBOX_WAIT_MS, resolve));
+      return promise;
     });
   }
 }

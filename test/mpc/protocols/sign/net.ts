@@ -21,7 +21,7 @@ import type { OpenedEnvelope } from '../../../../src/base/envelope.ts';
 import { BzzzError } from '../../../../src/base/errors.ts';
 import type { Random, Signer } from '../../../../src/base/ports.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
-import { requestIdsOf, signProposal } from '../../../../src/mpc/proposal.ts';
+import { signProposal } from '../../../../src/mpc/proposal.ts';
 import {
   type ArbiterEvent,
   type ArbiterState,
@@ -49,6 +49,7 @@ import type {
   SigningState,
 } from '../../../../src/mpc/protocols/sign/machine/types.ts';
 import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
+import { requestIdsOf } from '../../../../src/mpc/request-id.ts';
 import { optionsOf, wireOptions } from '../../../../src/mpc/signing-options.ts';
 import type {
   KeyInfo,

@@ -4,7 +4,6 @@ import type { ClusterId, KeyId, PeerId, RequestId } from '../../../../src/base/b
 import { sha256, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { contentCid, encode } from '../../../../src/base/codec.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
-import { requestIdsOf } from '../../../../src/mpc/proposal.ts';
 import { openSigning, stepSigning } from '../../../../src/mpc/protocols/sign/machine/machine.ts';
 import {
   chooseResult,
@@ -19,7 +18,7 @@ import {
   verifyResult,
 } from '../../../../src/mpc/protocols/sign/machine/result.ts';
 import type { RequestParts } from '../../../../src/mpc/request-id.ts';
-import { requestIdOf } from '../../../../src/mpc/request-id.ts';
+import { requestIdOf, requestIdsOf } from '../../../../src/mpc/request-id.ts';
 import type { KeyInfo } from '../../../../src/mpc/types.ts';
 import { parse } from '../../../../src/ucxl/parse.ts';
 import { testSigner } from '../../../support/world.ts';

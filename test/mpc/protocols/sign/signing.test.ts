@@ -5,9 +5,9 @@
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
-import { requestIdsOf } from '../../../../src/mpc/proposal.ts';
 import { rankHolders } from '../../../../src/mpc/protocols/sign/machine/rank.ts';
 import { openResult, verifyResult } from '../../../../src/mpc/protocols/sign/machine/result.ts';
+import { requestIdsOf } from '../../../../src/mpc/request-id.ts';
 import { CLUSTER, Net, peer, toyOpen } from './net.ts';
 
 const message = utf8Bytes('a message');

@@ -60,7 +60,7 @@ import type { Attempt, FrostAttempt, Items, SignedShare } from './types.ts';
 
 /** Maximum number of messages with shares buffered per party for packages that have not arrived. */
 const EARLY_SHARES = 4;
-const ATTEMPTS_PER_COORDINATOR = 2;
+const KEPT_ATTEMPTS = 2;
 
 /** Signature shares or fragments, by item. */
 type Shares = ReadonlyMap<number, Uint8Array>;
@@ -358,7 +358,7 @@ export function adoptAttempt(context: StepContext, attempt: Attempt): void {
   const sameCoordinator = [...state.attempts.values()]
     .filter(({ slot }) => slot.coordinator === coordinator)
     .sort((a, b) => compareSlots(a.slot, b.slot));
-  for (const { id } of sameCoordinator.slice(0, -ATTEMPTS_PER_COORDINATOR)) {
+  for (const { id } of sameCoordinator.slice(0, -KEPT_ATTEMPTS)) {
     state.attempts.delete(id);
     clearTimer(context, shareTimer(id));
     clearTimer(context, aggregateTimer(id));
