@@ -8,10 +8,10 @@
 
 import { BzzzError } from '../../../../base/errors.ts';
 import { reportFinished } from './finish.ts';
-import { activeItems, listItems, readItems } from './items.ts';
+import { activeItems, listItems } from './items.ts';
 import { declineSuperseded } from './lease.ts';
-import { type MessageOf, type Received, signMessage } from './messages.ts';
-import { joinPoints, slotOf } from './package.ts';
+import { signMessage } from './messages.ts';
+import { joinPoints } from './package.ts';
 import type { Slot } from './session-nonces.ts';
 import {
   canSign,
@@ -21,26 +21,30 @@ import {
   setTimer,
   slotName,
 } from './step-context.ts';
-import type { Items, SignedCommitment } from './types.ts';
+import type { CommitRequest, Items, SignedCommitment } from './types.ts';
+
+/** {@link sendCommitment}, or its counterpart for ECDSA. */
+export type Responder = (context: StepContext, slot: Slot, items: Items) => void;
 
 /**
- * Handles a coordinator's request, unless none of its items is active here.
- * @param respond {@link sendCommitment}, or its counterpart for ECDSA.
+ * Handles a coordinator's request. If none of its items is active here, it is kept until one is
+ * admitted. The coordinator might repeat it only after this host has taken over.
  * @throws BAD_MESSAGE if this host cannot sign.
  */
 export function onCommitRequest(
   context: StepContext,
-  received: Received<MessageOf<'commitRequest'>>,
-  respond: (context: StepContext, slot: Slot, items: Items) => void,
+  { slot, items }: CommitRequest,
+  respond: Responder,
 ): void {
   const { state } = context;
-  const { author, message } = received;
-  const items = readItems(state.session, message);
+  const { coordinator: author } = slot;
   const unfinished = reportFinished(context, author, items);
   if (activeItems(state, unfinished).length === 0) {
+    state.deferredRequests.set(author, { slot, items });
     declineSuperseded(context, author, unfinished);
     return;
   }
+  state.deferredRequests.delete(author);
   if (!canSign(context)) {
     throw new BzzzError(
       'BAD_MESSAGE',
@@ -50,7 +54,7 @@ export function onCommitRequest(
       },
     );
   }
-  respond(context, slotOf(received), items);
+  respond(context, slot, items);
 }
 
 /** A repeated request gets the same commitment; a later attempt gets a new one. */

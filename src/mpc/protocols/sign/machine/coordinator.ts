@@ -84,16 +84,8 @@ interface Selection {
   startAtOnce(context: StepContext, slot: Slot, batch: Batch): boolean;
   /** Returns this host's own commitment, if the protocol has commitments. */
   commit(context: StepContext, slot: Slot, items: Items): SignedCommitment | undefined;
-  /**
-   * Sends the package if the responses to the `commitRequest` allow it. Returns false otherwise.
-   * @param isTimeout true if the wait for more responses has just timed out.
-   */
-  startIfReady(
-    context: StepContext,
-    coordination: Coordination,
-    batch: Batch,
-    isTimeout: boolean,
-  ): boolean;
+  /** Sends the package if the responses to the `commitRequest` allow it. Returns false otherwise. */
+  startIfReady(context: StepContext, coordination: Coordination, batch: Batch): boolean;
   /** How many times the wait for those responses has been lengthened. */
   backoff(state: SigningState): number;
 }
@@ -103,10 +95,10 @@ const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
     startAtOnce: startPooled,
     commit: (context, slot, items) =>
       canSign(context) ? makeCommitment(context, slot, items) : undefined,
-    startIfReady(context, coordination, { holders, items }, isTimeout) {
+    startIfReady(context, coordination, { holders, items }) {
       const { misses, session } = context.state;
       const all = candidates(context, coordination, holders);
-      const isWaitOver = isTimeout || all.length === holders.length;
+      const isWaitOver = coordination.hasTimedOut || all.length === holders.length;
       const usable = all.filter(({ author }) => isWaitOver || !misses.has(author));
       const isEnough = usable.length >= session.start.key.threshold;
       if (isEnough) sendPackage(context, { ...coordination, items }, usable);
@@ -167,14 +159,10 @@ export function startAttempt(context: StepContext): void {
 }
 
 /** Sends a package for the first batch whose holders have responded. Returns false if there is none. */
-function startIfReady(
-  context: StepContext,
-  coordination: Coordination,
-  isTimeout: boolean,
-): boolean {
+function startIfReady(context: StepContext, coordination: Coordination): boolean {
   const { state } = context;
   return batchesOf(state, coordination.items, state.counter - 1).some((batch) =>
-    selectionOf(context).startIfReady(context, coordination, batch, isTimeout),
+    selectionOf(context).startIfReady(context, coordination, batch),
   );
 }
 
@@ -413,7 +401,7 @@ export function advanceCoordination(context: StepContext): void {
   state.coordination = active.length === 0 ? undefined : { ...state.coordination, items };
   if (items.length === 0) startAttempt(context);
   if (state.coordination !== undefined && state.coordination.attempt === undefined)
-    startIfReady(context, state.coordination, false);
+    startIfReady(context, state.coordination);
 }
 
 /** False if the attempt has a faulty signer, or one that refused instead of sending its share. */
@@ -514,7 +502,7 @@ export function onCoordinatorTimer(context: StepContext): void {
   }
   if (coordination.attempt === undefined) {
     const timedOut = { ...coordination, hasTimedOut: true };
-    if (startIfReady(context, timedOut, true)) return;
+    if (startIfReady(context, timedOut)) return;
     // Items that have become active since the request must not wait for these.
     if (activeItems(state).length > coordination.items.length) startAttempt(context);
     else repeatCommitRequest(context, timedOut);

@@ -38,6 +38,7 @@ import {
   clearTimer,
   emit,
   hasResponded,
+  ignoreIfInvalid,
   type StepContext,
   send,
   sendSigned,
@@ -49,27 +50,33 @@ import type { Attempt, Items, SigningOutcome, SigningState } from './types.ts';
 type Results = ReadonlyMap<number, VerifiedResult>;
 
 /**
- * Verifies results from any party, and completes their items.
+ * Verifies results from any party, and completes their items. An invalid one is ignored. Even an
+ * honest party may send one, if it knows a later epoch of the key.
  * @returns the items whose result has changed.
- * @throws BAD_MESSAGE unless each is a valid result for one of the items. If the session makes fresh
- * signatures, which forbids reusing earlier ones, they must come from this session.
+ * @throws BAD_MESSAGE if there are more results than items.
  */
-export function acceptResults(context: StepContext, envelopes: readonly Uint8Array[]): Items {
+export function acceptResults(
+  context: StepContext,
+  from: PeerId,
+  envelopes: readonly Uint8Array[],
+): Items {
   const { state, deps } = context;
   const { session } = state;
   const { fresh } = session.start.signed.proposal;
+  if (envelopes.length > session.items.length)
+    throw new BzzzError('BAD_MESSAGE', 'received more signatures than were requested');
   // The key may have been reshared since this session began, and the new holders may have signed
   // the request. A fresh signature always comes from this session's own holders.
   const epochs = fresh ? [] : (deps.epochs?.() ?? []);
   const results = new Map<number, VerifiedResult>();
-  for (const envelope of envelopes) {
+  const accept = (envelope: Uint8Array): void => {
     const opened = openResult(envelope, deps.clusterId, deps.open);
     const item = session.itemOf.get(opened.record.requestId);
     if (item === undefined || results.has(item)) {
       throw new BzzzError('BAD_MESSAGE', 'received a signature for a different request');
     }
     const known = itemAt(state, item).result;
-    if (known !== undefined && equalBytes(known.envelope, envelope)) continue;
+    if (known !== undefined && equalBytes(known.envelope, envelope)) return;
     if (fresh && opened.record.sid !== session.sid) {
       throw new BzzzError(
         'BAD_MESSAGE',
@@ -79,7 +86,8 @@ export function acceptResults(context: StepContext, envelopes: readonly Uint8Arr
     const request = requestOf(session, item);
     requireVerifiable(request, deps.suite, opened.record.signature);
     results.set(item, verifyResult(opened, { ...request, suite: deps.suite, epochs }));
-  }
+  };
+  for (const envelope of envelopes) ignoreIfInvalid(context, from, () => accept(envelope));
   return adoptResults(context, results);
 }
 
@@ -298,6 +306,7 @@ function cleanUp(context: StepContext): void {
   state.sessionNonces.wipe();
   state.ecdsaRounds.wipe();
   state.readyRequests.clear();
+  state.deferredRequests.clear();
   for (const name of [...state.timers]) clearTimer(context, name);
   state.coordination = undefined;
   state.leasedTo = undefined;

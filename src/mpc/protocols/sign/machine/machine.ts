@@ -18,7 +18,7 @@ import { checkItems, checkProposalMatchesKey } from '../../../policy/request.ts'
 import { AGGREGATE_TIMER_PREFIX, finishBlocked, onAggregateTimer } from './aggregate.ts';
 import type { Supersession } from './arbiter.ts';
 import { ChallengeNeeded, deferInput, recordChallenge } from './challenge.ts';
-import { onCommitRequest, sendCommitment } from './commit.ts';
+import { onCommitRequest, type Responder, sendCommitment } from './commit.ts';
 import {
   advanceCoordination,
   onCommitment,
@@ -62,6 +62,7 @@ import {
   type SigningMessage,
   unpackResults,
 } from './messages.ts';
+import { slotOf } from './package.ts';
 import { rankHolders } from './rank.ts';
 import { onCancel, onRefuse, onWithdraw } from './refusals.ts';
 import { SessionNonces } from './session-nonces.ts';
@@ -80,6 +81,7 @@ import {
   emit,
   endStep,
   frostSuite,
+  ignoreIfInvalid,
   type StepContext,
   setTimer,
 } from './step-context.ts';
@@ -118,6 +120,7 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
     ecdsaRounds: new EcdsaRounds(),
     history: NO_FAILURES,
     readyRequests: new Map(),
+    deferredRequests: new Map(),
     coordination: undefined,
     counter: 0,
     attempts: new Map(),
@@ -299,7 +302,7 @@ function onStart(context: StepContext): void {
   if (state.phase !== 'ready') return;
   state.phase = 'running';
   emit(context, 'started', { rank });
-  useStoredResults(context, start.results ?? []);
+  onExternalResults(context, start.results ?? []);
   if (state.phase !== 'running') return;
   setTimer(context, 'deadline', start.signed.proposal.ttlMs);
   leaveIfStale(context);
@@ -325,16 +328,6 @@ function leaveIfStale(context: StepContext): boolean {
   return true;
 }
 
-/** Completes items with results that this host has stored. An invalid one is ignored. */
-function useStoredResults(context: StepContext, records: readonly Uint8Array[]): void {
-  try {
-    onExternalResults(context, records);
-  } catch (error) {
-    if (!isBadMessage(error)) throw error;
-    context.effects.push({ type: 'ignored', from: context.deps.self, reason: error.message });
-  }
-}
-
 /**
  * Runs after every input. Without an active item, this party stops coordinating. When it gets one,
  * the proposer coordinates immediately, and the others start their takeover timers.
@@ -353,15 +346,27 @@ function followActiveItems(context: StepContext): void {
     setTimer(context, 'takeover', state.takeoverRank * deps.timing.takeoverMs);
 }
 
-/** Lets pending items take part, also in the attempts that have already named them. */
+/**
+ * Lets pending items take part, also in the attempts and requests that have already named them. No
+ * coordinator's message may undo the admission.
+ */
 function onAdmitted(context: StepContext, items: Items): void {
   const { state } = context;
   for (const item of items) updateItem(context, item, { isPending: false });
   for (const attempt of [...state.attempts.values()]) {
+    const { coordinator } = attempt.slot;
     if (attempt.use === 'ecdsa') continueRounds(context, attempt.id);
-    else if (!state.culprits.has(attempt.slot.coordinator)) signAdmitted(context, attempt, items);
+    else if (!state.culprits.has(coordinator))
+      ignoreIfInvalid(context, coordinator, () => signAdmitted(context, attempt, items));
+  }
+  for (const [from, request] of [...state.deferredRequests]) {
+    if (state.culprits.has(from) || activeItems(state, request.items).length === 0) continue;
+    ignoreIfInvalid(context, from, () => onCommitRequest(context, request, responderOf(context)));
   }
 }
+
+const responderOf = ({ deps }: StepContext): Responder =>
+  deps.suite.use === 'frost' ? sendCommitment : onReadyRequest;
 
 function onMessage(context: StepContext, from: PeerId, envelope: Uint8Array): void {
   const { state, deps } = context;
@@ -376,7 +381,7 @@ function onMessage(context: StepContext, from: PeerId, envelope: Uint8Array): vo
   }
   const records = unpackResults(envelope);
   if (records !== undefined) {
-    acceptResults(context, records);
+    acceptResults(context, from, records);
     return;
   }
   const received = openMessage(state.session.sid, envelope, deps);
@@ -428,8 +433,9 @@ function onRunning(context: StepContext, received: Received): void {
       onBlame(context, message);
       break;
     case 'commitRequest': {
-      const respond = context.deps.suite.use === 'frost' ? sendCommitment : onReadyRequest;
-      onCommitRequest(context, { ...received, message }, respond);
+      const slot = slotOf({ ...received, message });
+      const items = readItems(state.session, message);
+      onCommitRequest(context, { slot, items }, responderOf(context));
       break;
     }
     case 'commitment':
@@ -593,5 +599,6 @@ function onShareRestored(context: StepContext, share: KeyShare): void {
  * have no other way to get them.
  */
 function onExternalResults(context: StepContext, records: readonly Uint8Array[]): void {
-  sendResults(context, [context.state.session.proposer], acceptResults(context, records));
+  const changed = acceptResults(context, context.deps.self, records);
+  sendResults(context, [context.state.session.proposer], changed);
 }

@@ -34,7 +34,7 @@ import {
   unfinishedItems,
 } from './items.ts';
 import { declineIfBusy, grantLease, isLeasedElsewhere, yieldToCoordinator } from './lease.ts';
-import type { MessageOf, PackageMessage, Received } from './messages.ts';
+import { type MessageOf, nestedBytes, type PackageMessage, type Received } from './messages.ts';
 import {
   attemptIdBytes,
   hasValidPoints,
@@ -87,7 +87,7 @@ export function onPackage(context: StepContext, received: Received<PackageMessag
   const wanted = declineIfBusy(context, slot.coordinator, unfinished);
   if (wanted.length > 0 && attempt && isLarge)
     requireChallenge(request, frostSuite(deps), listOf(attempt, 0));
-  const pairs = new Map(takeNonces(context, received));
+  const pairs = new Map(takeNonces(context, received, attempt?.items ?? []));
   using _unused = { [Symbol.dispose]: () => sessionNonces.discard(pairs) };
   if (wanted.length === 0) return;
   const known = [...state.attempts.values()].find(
@@ -113,7 +113,8 @@ export function onPackage(context: StepContext, received: Received<PackageMessag
   const reserved = new Map([...pairs].filter(isPending));
   for (const item of reserved.keys()) pairs.delete(item);
   sessionNonces.reserve(slot, attempt.id, reserved);
-  yieldToCoordinator(context, slot.coordinator);
+  // Without a share there is no lease, which limits how often this host yields to a coordinator.
+  if (shares.size > 0) yieldToCoordinator(context, slot.coordinator);
   adoptAttempt(context, attempt);
   state.takeoverRank = rankAmongSigners(session.ranked, attempt, deps.self);
   noteProgress(context, slot, 'package');
@@ -152,16 +153,20 @@ export function rankAmongSigners(
 
 /**
  * Removes and returns our nonce pairs for a package, from the session's nonces or the preprocessed
- * ones. The package need not be valid.
+ * ones.
+ * @param items empty if the package is invalid. Its pairs then get negative positions.
  */
-function takeNonces(context: StepContext, received: Received<PackageMessage>): Pairs | undefined {
+function takeNonces(
+  context: StepContext,
+  received: Received<PackageMessage>,
+  items: Items,
+): Pairs | undefined {
   const { state, deps } = context;
   const { author, message } = received;
   if (message.kind === 'package') return state.sessionNonces.take(slotOf(received));
   const own = message.pairs.find(({ holder }) => holder === deps.self);
   if (own?.boot !== state.session.start.boot) return undefined;
   const seqs = [own.seq, ...(own.next ?? [])];
-  const items = message.items ?? state.session.items;
   return takePooled(context, author, new Map(seqs.map((seq, i) => [items[i] ?? -1 - i, seq])));
 }
 
@@ -327,11 +332,12 @@ export function onShare(
     throw badMessage(`${author} sent a signature share but is not a holder of the key`);
   }
   const id = toHex(message.attempt);
+  const items = readItems(state.session, message);
+  // The envelope is kept as evidence, which must fit into a message.
+  if (envelope.length > nestedBytes(items.length))
+    throw badMessage(`${author} sent a signature share that is too large`);
   const shares = new Map(
-    readItems(state.session, message).map((item, i, { length }) => [
-      item,
-      { share: partOf(message.share, i, length), envelope },
-    ]),
+    items.map((item, i) => [item, { share: partOf(message.share, i, items.length), envelope }]),
   );
   const attempt = state.attempts.get(id);
   if (attempt === undefined) {

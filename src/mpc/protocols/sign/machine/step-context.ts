@@ -6,7 +6,7 @@
  */
 
 import type { PeerId } from '../../../../base/brands.ts';
-import { assert } from '../../../../base/errors.ts';
+import { assert, isBadMessage } from '../../../../base/errors.ts';
 import type { FrostSuite, SigningKey } from '../../../../threshold/types.ts';
 import type { SigningRequest } from '../../../policy/request.ts';
 import { type MessageBody, signMessage } from './messages.ts';
@@ -56,6 +56,7 @@ export function beginStep(state: SigningState, deps: SigningDeps): StepContext {
     leasesGranted: new Set(state.leasesGranted),
     progress: new Map(state.progress),
     readyRequests: new Map(state.readyRequests),
+    deferredRequests: new Map(state.deferredRequests),
     timers: new Set(state.timers),
     awaitingHash: new Map(state.awaitingHash),
     hashesByPeer: new Map(state.hashesByPeer),
@@ -64,6 +65,16 @@ export function beginStep(state: SigningState, deps: SigningDeps): StepContext {
 }
 
 export const endStep = ({ state, effects }: StepContext): SigningStep => ({ state, effects });
+
+/** Runs one of a step's independent parts. If it throws BAD_MESSAGE, the others still take effect. */
+export function ignoreIfInvalid(context: StepContext, from: PeerId, part: () => void): void {
+  try {
+    part();
+  } catch (error) {
+    if (!isBadMessage(error)) throw error;
+    context.effects.push({ type: 'ignored', from, reason: error.message });
+  }
+}
 
 /** Signs a message and sends it to every peer in `to` except this one. Returns the envelope. */
 export function send(context: StepContext, to: Iterable<PeerId>, body: MessageBody): Uint8Array {

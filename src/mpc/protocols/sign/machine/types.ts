@@ -172,6 +172,12 @@ interface EarlyShares {
   readonly shares: ReadonlyMap<number, SignedShare>;
 }
 
+/** A coordinator's request for commitments, or for `ready` with ECDSA. */
+export interface CommitRequest {
+  readonly slot: Slot;
+  readonly items: Items;
+}
+
 /** This party's current attempt as coordinator. */
 export interface Coordination {
   readonly slot: Slot;
@@ -255,6 +261,8 @@ export interface SigningState {
   readonly history: FailureHistory;
   /** ECDSA: the attempts whose coordinators are waiting to hear of this party's OT setups. */
   readonly readyRequests: ReadonlyMap<PeerId, Slot>;
+  /** Each coordinator's latest `commitRequest`, if it had no item that was active here. */
+  readonly deferredRequests: ReadonlyMap<PeerId, CommitRequest>;
   readonly coordination: Coordination | undefined;
   /** Number of attempts that this party has started. */
   readonly counter: number;
