@@ -166,6 +166,8 @@ export const RELEASE_ONLY: readonly string[] = [
   'lan/records',
   'lan/shortages',
   'lan/versions',
+  'mpc/protocols/sign/faulty-groups',
+  'mpc/protocols/sign/groups',
   'mpc/service/groups',
   'mpc/service/long-history',
   'mpc/service/pairs',

@@ -57,7 +57,12 @@ import type {
   SigningOptions,
   SignProposal,
 } from '../../../../src/mpc/types.ts';
-import type { FrostSuite, HashedMessage, KeyShare } from '../../../../src/threshold/types.ts';
+import type {
+  FrostSuite,
+  HashedMessage,
+  KeyShare,
+  Suite,
+} from '../../../../src/threshold/types.ts';
 import { LinkModel, type NetworkConditions } from '../../../sim/link-model.ts';
 import type { Rng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';
@@ -114,7 +119,7 @@ type PublicParts = Pick<KeyInfo, 'groupKey' | 'commitments' | 'verifyingShares'>
 export function keyInfo(
   threshold: number,
   n: number,
-  suite: FrostSuite,
+  suite: Pick<Suite, 'name'>,
   parts: PublicParts,
 ): KeyInfo {
   const parties = Array.from({ length: n }, (_, i) => ({
@@ -184,6 +189,11 @@ export interface NetOptions {
   /** Supplies a node's preprocessed nonces and commitments. */
   readonly nonces?: (net: Net, peerId: PeerId) => NoncePort | undefined;
   readonly real?: { readonly suite: FrostSuite; readonly dealt: DealtKey };
+  /** Makes the key an ECDSA key. */
+  readonly ecdsa?: {
+    readonly dealt: DealtKey;
+    readonly deps: (net: Net, peerId: PeerId) => Pick<SigningDeps, 'suite' | 'ot'>;
+  };
   /** If set, messages are treated as too large for memory, and hashing one takes this long. */
   readonly hashMs?: number;
 }
@@ -270,7 +280,8 @@ export class Net extends VirtualTime {
     this.#options = options;
     this.toy = options.suite ?? toySuite();
     this.suite = options.real?.suite ?? this.toy;
-    this.dealt = options.real?.dealt ?? toyKey(options.threshold, options.n, this.toy);
+    this.dealt =
+      (options.real ?? options.ecdsa)?.dealt ?? toyKey(options.threshold, options.n, this.toy);
     this.wire = options.wire ?? (({ envelope }) => [{ envelope, delayMs: 1 }]);
   }
 
@@ -286,6 +297,7 @@ export class Net extends VirtualTime {
       suite: this.suite,
       timing: this.timing(peerId),
       now: () => this.now,
+      ...this.#options.ecdsa?.deps(this, peerId),
     };
   }
 
@@ -461,6 +473,9 @@ export class Net extends VirtualTime {
       switch (effect.type) {
         case 'send':
           for (const to of effect.to) this.#send(peerId, to, sid, effect.envelope);
+          break;
+        case 'sendRound':
+          this.#send(peerId, effect.to, sid, effect.envelope);
           break;
         case 'timer':
           machine.timers.set(effect.name, effect.ms, () => {

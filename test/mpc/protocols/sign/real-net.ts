@@ -7,10 +7,13 @@ import type { PeerId } from '../../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { createSigner, openEnvelope } from '../../../../src/base/envelope.ts';
 import type { Random, Signer } from '../../../../src/base/ports.ts';
+import type { OtPort } from '../../../../src/mpc/protocols/sign/machine/ecdsa-rounds.ts';
+import type { OtSetup } from '../../../../src/threshold/dkls/ot-setup.ts';
 import type { Secret } from '../../../../src/threshold/secret.ts';
-import { frostSuiteOf } from '../../../../src/threshold/suites/index.ts';
-import type { DkgRound1, FrostSuite, KeyShare } from '../../../../src/threshold/types.ts';
+import { frostSuiteOf, suiteOf } from '../../../../src/threshold/suites/index.ts';
+import type { DkgRound1, KeyShare, Suite } from '../../../../src/threshold/types.ts';
 import { testRandom } from '../../../support/world.ts';
+import { dealSetups } from '../../../threshold/dkls/parties.ts';
 import { type DealtKey, keyInfo, Net, type NetOptions, peer } from './net.ts';
 
 const signers = new Map<PeerId, Signer>();
@@ -27,7 +30,7 @@ export const signerOf = (id: PeerId): Signer => {
 };
 
 /** Runs the DKG locally, without a network. */
-function generate(suite: FrostSuite, threshold: number, n: number, random: Random): DealtKey {
+function generate(suite: Suite, threshold: number, n: number, random: Random): DealtKey {
   const indexes = Array.from({ length: n }, (_, i) => i + 1);
   const first = new Map(indexes.map((i) => [i, suite.dkgRound1(i, threshold, n, random)]));
   const othersOf = (i: number): ReadonlyMap<number, DkgRound1> =>
@@ -36,7 +39,7 @@ function generate(suite: FrostSuite, threshold: number, n: number, random: Rando
     [...first].map(([i, { secret }]) => [i, suite.dkgRound2(secret, othersOf(i))]),
   );
   const shares = new Map<PeerId, KeyShare>();
-  let parts: ReturnType<FrostSuite['dkgFinish']>['public'] | undefined;
+  let parts: ReturnType<Suite['dkgFinish']>['public'] | undefined;
   for (const [i, { secret }] of first) {
     const subshares = new Map<number, Secret>();
     for (const [j, out] of second) {
@@ -60,4 +63,37 @@ export function realNet(
   const suite = frostSuiteOf(name);
   const dealt = generate(suite, threshold, n, testRandom(`${name} ${threshold} ${n}`));
   return new Net({ threshold, n, real: { suite, dealt }, signerOf, open: openEnvelope, ...more });
+}
+
+/** Builds a network with an ECDSA key. `loans` returns how many attempts still have OT setups. */
+export function ecdsaNet(threshold: number, n: number): { net: Net; loans: () => number } {
+  const suite = suiteOf('ecdsa-secp256k1');
+  if (suite.use !== 'ecdsa') throw new Error('not an ECDSA suite');
+  const random = testRandom(`ecdsa ${threshold} ${n}`);
+  const dealt = generate(suite, threshold, n, random);
+  const holders = [...dealt.shares.keys()];
+  const setups = new Map<string, OtSetup>();
+  for (const [i, a] of holders.entries()) {
+    for (const [j, b] of holders.slice(0, i).entries()) {
+      const [ours, theirs] = dealSetups(i, j, random);
+      setups.set(a + b, ours).set(b + a, theirs);
+    }
+  }
+  let loans = 0;
+  const portOf = (net: Net, self: PeerId): OtPort => {
+    const others = () => holders.filter((one) => one !== self && net.node(one).alive);
+    return {
+      isStale: () => false,
+      peers: () => others().filter((one) => setups.get(self + one)?.isUsable),
+      borrow(_coordinator, peers) {
+        loans++;
+        const lent = new Map(peers.map((one) => [one, setups.get(self + one)!]));
+        return { setups: lent, release: () => void loans-- };
+      },
+      ranked: () => (holders.includes(self) ? [self, ...others()] : others()),
+      slow: () => {},
+    };
+  };
+  const deps = (net: Net, self: PeerId) => ({ suite, ot: portOf(net, self) });
+  return { net: new Net({ threshold, n, ecdsa: { dealt, deps } }), loans: () => loans };
 }
