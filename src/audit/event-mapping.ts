@@ -240,7 +240,7 @@ function sessionEndEvent(
         'items',
       ]),
       ...summaryOf(data),
-      ...detailsOf(data, ['sessionId', 'code', 'message', 'culprits']),
+      ...detailsOf(data, ['sessionId', 'cached', 'unverified', 'code', 'message', 'culprits']),
       ...detailsOf(rest, [...CLIENT_DETAILS, 'meta']),
     },
   };

@@ -6,7 +6,7 @@
  * These events are always written:
  *
  * - the actions of the daemon's owner, except reads and repeated `BULK_ACTIONS`
- * - successful API calls, except reads and repeated `BULK_ACTIONS`; the API's rate limits bound their number
+ * - successful API calls, except reads and `BULK_ACTIONS`; the API's rate limits bound their number
  * - the first row about each message for which this host has created a signature share
  * - new signatures, decryptions, changes that a quorum agreed to, and `LOCAL` events
  *
@@ -55,7 +55,12 @@ const messageId = ({
 
 /** The rows that one sender can cause per ten minutes. */
 export const AUDIT_ROWS = {
-  /** Failed `BULK_ACTIONS`. Contention for a file must not suppress a key's refused requests. */
+  /**
+   * Successful `BULK_ACTIONS`. A host can write faster than this, and a writer could then quickly push
+   * the record of signatures out of the log.
+   */
+  bulk: 200_000,
+  /** The other `BULK_ACTIONS`. Contention for a file must not suppress a key's refused requests. */
   failedBulk: 100,
   /** Cached signatures, which repeat an earlier result. */
   cached: 1_000,
@@ -97,7 +102,7 @@ const isAgreed = ({ action, outcome, details }: AuditEvent): boolean =>
   outcome === 'ok' &&
   (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
 
-/** Calls that programs make in a loop. The rows of their repeats are suppressed. */
+/** The only successful calls whose rows may be suppressed, apart from cached signatures. */
 export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'record.put',
   'record.post',
@@ -150,8 +155,8 @@ function limitOf(event: AuditEvent, sender: string): Limit | undefined {
   if (isRead(action)) return outcome === 'ok' ? 'reads' : 'failedReads';
   if (sender === OWNER || LOCAL.has(action)) return undefined;
   if (action === CONTRIBUTED) return (details?.part ?? 1) === 1 ? undefined : 'parts';
-  if (BULK_ACTIONS.has(action)) return outcome === 'ok' ? undefined : 'failedBulk';
-  if (outcome !== 'ok') return 'other';
+  if (BULK_ACTIONS.has(action)) return outcome === 'ok' ? 'bulk' : 'failedBulk';
+  if (outcome !== 'ok' || details?.unverified === true) return 'other';
   if (details?.cached === true) return 'cached';
   if (isAgreed(event) || isClient(sender)) return undefined;
   return APPROVAL_ACTIONS.includes(action) ? 'answers' : 'other';
@@ -212,6 +217,7 @@ export class Recorder {
     };
     const allowance = (entries: number) => new Allowance({ ...limits, entries }, clock);
     this.#allowances = {
+      bulk: allowance(AUDIT_ROWS.bulk),
       failedBulk: allowance(AUDIT_ROWS.failedBulk),
       cached: allowance(AUDIT_ROWS.cached),
       answers: allowance(AUDIT_ROWS.answers),

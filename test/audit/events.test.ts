@@ -353,12 +353,14 @@ describe('the recorder', () => {
     expect(audited.length).toBe(22_000);
   });
 
-  it('records every successful write, at any rate', () => {
+  it('summarises a flood of writes, and nothing else', () => {
     const { recorder, audited, attach } = world();
     attach();
     const event = { actor: 'token ci', outcome: 'ok' } as const;
     for (let i = 0; i < 250_000; i++) recorder.record({ ...event, action: 'record.put' });
-    expect(audited.length).toBe(250_000);
+    expect(audited.length).toBe(200_000);
+    for (let i = 0; i < 50; i++) recorder.record({ ...event, action: 'record.remove' });
+    expect(audited.length).toBe(200_050);
   });
 
   describe('under repeated requests for one file', () => {

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { contributionEvents, type SignedContent } from '../../../src/audit/contributions.ts';
 import { toAuditEvent } from '../../../src/audit/event-mapping.ts';
 import { sessionMetadata } from '../../../src/audit/session-metadata.ts';
-import type { SessionId } from '../../../src/base/brands.ts';
+import type { RequestId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -13,6 +13,7 @@ import { encodeJws } from '../../../src/formats/jws.ts';
 import type { SignResponse } from '../../../src/mpc/api/responses.ts';
 import type { PolicyHook } from '../../../src/mpc/policy/policy-program.ts';
 import { isSigning, openProposal } from '../../../src/mpc/proposal.ts';
+import { packResults } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { openResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { checkSignRequest } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import type { SignCall } from '../../../src/mpc/protocols/sign/sign-large.ts';
@@ -408,6 +409,24 @@ describe('a refused item', () => {
     expect(sharesOf(b)).not.toContain('slow');
   });
 
+  it('is not audited as signed because the requester follows it with an old result', async () => {
+    const { a, b } = await start({ guard: GUARD });
+    const { context } = a.party.kinds.sign;
+    const old = await Promise.all(TEXTS.map((text) => a.party.sign(call(a, text), forever())));
+    const records = old.map(({ requestId }) => context.results.ofRequest(requestId as RequestId)!);
+    const unsigned = TEXTS.map((text) => ({ ...request(text), requestedBy: 'login ops' }));
+    const { signed, body } = plan(a, ...unsigned);
+    await propose(a, b, body);
+    context.registry.send(signed.sid, [b.peerId], packResults(records)[0]!);
+    await until(
+      'b has the results',
+      () => b.deps.sessions.get(signed.sid)?.view.state === 'completed',
+    );
+    const entries = audited(b, 'key.signed', 'one');
+    const ofReplay = entries.filter((one) => 'sessionId' in one && one.sessionId === signed.sid);
+    expect(ofReplay).toMatchObject([{ outcome: 'refused' }]);
+  });
+
   it('is audited once if its whole proposal is refused, and not if the session has ended', async () => {
     const { a, b, c, d, cluster } = await start();
     const { context } = a.party.kinds.sign;
@@ -448,7 +467,7 @@ describe('a slow item', () => {
 
   it.each([
     [{ ok: true }, [{ outcome: 'ok', attribution: 'verified' }]],
-    [{ ok: false, reason: 'no' }, [{ outcome: 'refused' }, { outcome: 'ok' }]],
+    [{ ok: false, reason: 'no' }, [{ outcome: 'refused' }]],
   ] as const)(
     'is audited with the verdict %j after others have signed it',
     async (verdict, ends) => {

@@ -106,11 +106,12 @@ export async function acceptLateResults(
   for (const [i, { position, content, meta }] of finished.entries()) {
     if (!wasUnverified || clients[i]?.login === undefined) continue;
     const what = summaryOf(content.parsed());
-    if (items.length === 1) deps.emit('audit.result', { sessionId: sid, what });
+    const doubt = key.guard && clients[i]?.attribution !== 'verified' && { unverified: true };
+    if (items.length === 1) deps.emit('audit.result', { sessionId: sid, what, ...doubt });
     auditItem(
       signed,
       proposal.items[position],
-      { outcome: 'ok', ...clients[i], meta, what },
+      { outcome: 'ok', ...clients[i], meta, what, ...doubt },
       context,
     );
   }
@@ -153,9 +154,10 @@ export async function respondLate(
 ): Promise<void> {
   const opened = tryRead(() => openMessage(sid, message, { clusterId, open: openEnvelope }));
   if (opened?.author !== from || !isCoordinatorRequest(opened.message)) return;
+  const key = deps.keyring.byId(proposal.keyId)?.key;
+  if (from !== proposal.proposer && !deps.sessions.get(sid)?.parties.includes(from)) return;
   // A request that needs a user's permission gets an earlier signature only if it was admitted, and
   // so does one for a key that must be converted. Of several items, this host may have refused some.
-  const key = deps.keyring.byId(proposal.keyId)?.key;
   const isRestricted = hasFlag(proposal, 'user') || key?.guard || (key && needsConversion(key));
   const wasAdmitted = deps.sessions.get(sid)?.participating && proposal.items.length === 1;
   const mayReuse = !proposal.fresh && (!isRestricted || wasAdmitted);

@@ -22,7 +22,12 @@ import { checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult, type VerifiedResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
-import { type CheckedRequest, keyRequestOf, type RequestTag } from './plan-signature.ts';
+import {
+  type CheckedRequest,
+  keyRequestOf,
+  type RequestTag,
+  takesLists,
+} from './plan-signature.ts';
 import { groupingOf, searchLater } from './propose.ts';
 import { DEADLINE_MARGIN_MS, RequestQueue } from './request-queue.ts';
 import { nextStep, noSignature, retryDelayMs, withRetryTime } from './retry.ts';
@@ -92,11 +97,14 @@ export class SignRequests {
         throwIfAborted(signal);
         checkUser(keyRequestOf(request, this.#context), this.#context.deps);
         const isRetry = shared.bytes !== undefined;
+        const hadLists = takesLists(request.key, this.#context.deps);
         try {
           return await this.#attempt(request, shared, signal);
         } catch (thrown) {
           const error = toBzzzError(thrown);
-          const next = nextStep(error, request.key, isRetry);
+          // A holder that has connected meanwhile may have refused the proposal for its version.
+          const isUnread = hadLists && !takesLists(request.key, this.#context.deps);
+          const next = isUnread ? 'now' : nextStep(error, request.key, isRetry);
           if (next === 'queue') this.#rates.backOff(request.key);
           const delayMs = retryDelayMs(next, until - clock.now());
           if (delayMs === undefined || signal.aborted) throw withRetryTime(error, request.key);

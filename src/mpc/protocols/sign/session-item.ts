@@ -25,6 +25,9 @@ interface AuditedItem extends Partial<ClientClaim> {
   readonly outcome: 'ok' | 'refused' | 'failed';
   readonly meta?: string | undefined;
   readonly what?: object;
+  /** Entries with either of these prove no new signature, so the audit log limits their rate. */
+  readonly cached?: boolean;
+  readonly unverified?: boolean;
   readonly code?: string;
   readonly message?: string;
   readonly culprits?: readonly PeerId[];
@@ -152,7 +155,8 @@ export class SessionItem {
     if (this.via === self && this.#contribution === 'none')
       deps.emit('audit.requested', this.#audited());
     if (this.verdict === undefined) background('audit a signing request', this.#auditLate(outcome));
-    else this.#audit(this.#auditedEnd(outcome));
+    // A refused item has its entry. Anyone could follow it with an old result, any number of times.
+    else if (!isCompleted || !this.verdict.error) this.#audit(this.#auditedEnd(outcome));
     const end: SigningOutcome =
       isCompleted || reason === undefined
         ? outcome
@@ -164,9 +168,7 @@ export class SessionItem {
   /** Other holders can end an item before this host has verified its user, or has refused it. */
   async #auditLate(outcome: SigningOutcome): Promise<void> {
     const verdict = await this.#decision;
-    const refusal = this.verdict === undefined ? this.decide(verdict) : undefined;
-    if (refusal && outcome.state === 'completed')
-      this.#audit({ outcome: 'refused', ...publicRefusal(refusal) });
+    if (this.verdict === undefined) this.decide(verdict);
     this.#audit(this.#auditedEnd(outcome));
   }
 
@@ -177,9 +179,10 @@ export class SessionItem {
   }
 
   #auditedEnd(outcome: SigningOutcome): AuditedItem {
-    if (outcome.state === 'completed') return { outcome: 'ok' };
     const refusal = this.verdict?.error;
     if (refusal !== undefined) return { outcome: 'refused', ...publicRefusal(refusal) };
+    if (outcome.state === 'completed')
+      return { outcome: 'ok', ...(outcome.result.sid !== this.sid && { cached: true }) };
     const { code, message } = this.reason ?? outcome.error;
     return { outcome: 'failed', code, message, culprits: outcome.culprits };
   }

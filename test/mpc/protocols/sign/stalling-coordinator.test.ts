@@ -5,6 +5,7 @@
 import { expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
 import { Net, peer } from './net.ts';
 import { Pools } from './pools.ts';
 
@@ -112,4 +113,31 @@ it("S3: a faulty holder's requests keep the third holder from the proposer only 
   net.runUntil(() => net.outcomes(proposer, signed.sid).length > 0);
   net.completion(proposer, signed.sid);
   expect(net.now).toBeLessThan(1_000);
+});
+
+it('S3: a signer that declines all items but one, just in time, is soon replaced', () => {
+  const net = new Net({ threshold: 2, n: 3 });
+  const messages = Array.from({ length: 64 }, (_, i) => utf8Bytes(`message ${i}`));
+  const signed = net.proposal(peer(1), messages);
+  const faulty = peer(2);
+  const passive = { ...SIGNING_TIMING, leaseMs: 1, takeoverMs: 1e6, aggregateMs: 1e6 };
+  net.timing = (host) => (host === faulty ? passive : SIGNING_TIMING);
+  const delayMs = 0.9 * SIGNING_TIMING.sharesMs;
+  net.wire = ({ from, sid, envelope, message }) => {
+    if (from !== faulty) return [{ envelope, delayMs: 5 }];
+    if (message.kind !== 'share') return [{ envelope, delayMs: 1 }];
+    const [first = 0, ...items] = message.items ?? messages.keys();
+    if (items.length === 0) return [{ envelope, delayMs }];
+    const share = message.share.slice(0, message.share.length / (items.length + 1));
+    const by = 'f'.repeat(64) as SessionId;
+    return [
+      net.seal(faulty, sid, { kind: 'superseded', by, items }),
+      net.seal(faulty, sid, { kind: 'share', attempt: message.attempt, items: [first], share }),
+    ].map((lie) => ({ envelope: lie, delayMs }));
+  };
+  net.beginAll(signed, messages);
+  net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+  const { state } = net.machine(peer(1), signed.sid);
+  expect(state.items.every(({ result }) => result !== undefined)).toBe(true);
+  expect(state.counter).toBeLessThanOrEqual(5);
 });

@@ -14,7 +14,7 @@ import { accuse } from './evidence.ts';
 import { releaseSignatures } from './finish.ts';
 import { itemAt, requestOf, unfinishedItems } from './items.ts';
 import { isLeasedElsewhere } from './lease.ts';
-import { listOf } from './package.ts';
+import { hasValidPoints, listOf } from './package.ts';
 import { isValidSignature } from './result.ts';
 import {
   emit,
@@ -142,7 +142,12 @@ function aggregateFrost(
   requireChallenge(request, frostSuite(deps), list);
   const sum = frostSuite(deps).aggregate(frostKey(request, deps), list, request.message, shares);
   if (sum.ok) return sum.signature;
+  const isFirstFault = state.attempts.get(attempt.id)?.failed === false;
   state.attempts.set(attempt.id, { ...attempt, failed: true });
+  // The points of items that this host did not sign have not been validated yet.
+  if (isFirstFault && !attempt.members.every((member) => hasValidPoints(deps, member)))
+    accuse(context, { fault: 'badPackage', package: attempt.envelope });
+  if (state.culprits.get(attempt.slot.coordinator) === 'badPackage') return undefined;
   for (const { author, index } of attempt.members) {
     const share = shareOf(attempt, index, item).envelope;
     if (share === undefined || !sum.culprits.includes(index) || state.culprits.has(author))

@@ -277,8 +277,8 @@ export function onSignerYielded(
   if (declined.length < coordination.items.length) {
     const items = coordination.items.filter((item) => !declined.includes(item));
     state.coordination = { ...coordination, items };
-    if (!state.skipped.has(author) && ++state.yields > MAX_EXCUSED_YIELDS)
-      recordMiss(context, author);
+    // Each time counts, or a faulty signer could finish one item per timeout.
+    if (++state.yields > MAX_EXCUSED_YIELDS) recordMiss(context, author);
     state.skipped.add(author);
     return;
   }
