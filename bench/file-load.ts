@@ -32,6 +32,8 @@ import { mean, quantiles, ratioOfMeans, report, round } from './stats.ts';
 
 const TARGET = { reads: 1.3, sustained: 0.7 };
 const FILES = 1_000;
+/** Only the periods of writes have the default timeout, because only they judge failures. */
+const PATIENT = { timeoutMs: 60_000 };
 const WARM_UP_ROUNDS = 2;
 /** The writes of one load. The calls in flight end together after each. */
 const WRITES_PER_LOAD = 4_096;
@@ -57,8 +59,8 @@ const cluster = await startCluster(values.checkout);
 const application = await cluster.startApplication();
 const daemons = cluster.hosts.map(({ pid }) => ({ pid: pid! }));
 
-const run = async (call: Call, count: number): Promise<readonly Sample[]> =>
-  (await application.run({ calls: [call], pace: { count, inFlight } })).samples;
+const run = async (call: Call, count: number, options = {}): Promise<readonly Sample[]> =>
+  (await application.run({ calls: [call], pace: { count, inFlight }, ...options })).samples;
 
 const firstError = (samples: readonly Sample[]): string | undefined =>
   samples.find(({ failure }) => failure)?.failure?.error;
@@ -66,7 +68,7 @@ const firstError = (samples: readonly Sample[]): string | undefined =>
 /** @returns the CPU time per call. @throws if a call fails. */
 async function cpuPerCall(call: Call, count: number): Promise<number> {
   const before = cpuOf(daemons);
-  const error = firstError(await run(call, count));
+  const error = firstError(await run(call, count, PATIENT));
   if (error !== undefined) throw new Error(`${call} failed: ${error}`);
   return (cpuOf(daemons) - before) / count;
 }
