@@ -10,7 +10,8 @@
  * | lagging    | at the limit     | is queued, and fails after 20 s    |
  *
  * The limit is adaptive. Requests that run together share sessions, commits and messages, so it is
- * high as long as heartbeats are on time. Lag that endangers them halves it, down to one request.
+ * high as long as heartbeats are on time. Lag that endangers them lowers it to one batch, and halves
+ * it for as long as it lasts, down to one request.
  *
  * The queue is LIFO, because the client of the oldest request is the next to time out. A request
  * whose client has disconnected never starts.
@@ -28,6 +29,8 @@ export interface LoadShedderDeps {
 
 /** The highest concurrency limit while the event loop lags. */
 export const LAG_CONCURRENCY = 256;
+/** The limit after the first severe lag, which may have another cause than the requests. */
+const BATCH = 64;
 /** The event loop lags if `PROBE_TURNS` iterations take longer than this. */
 const LAG_MS = 100;
 /** Above this lag, one iteration takes a quarter of the default election timeout. */
@@ -60,6 +63,8 @@ export class LoadShedder {
   /** The running requests, oldest first. Their ages are checked only while the event loop lags. */
   readonly #running = new Set<RunningRequest>();
   #limit = LAG_CONCURRENCY;
+  /** Probes overlap, and one stall must lower the limit only once. */
+  #loweredAt = Number.NEGATIVE_INFINITY;
   /** The probe that began in this iteration of the event loop. */
   #probe: Promise<boolean> | undefined;
   #isStartingQueued = false;
@@ -122,10 +127,12 @@ export class LoadShedder {
     this.#probe = undefined;
     for (let turn = 1; turn < PROBE_TURNS; turn++) await nextTurn();
     const lagMs = clock.now() - startedAt;
-    this.#limit =
-      lagMs > SEVERE_LAG_MS
-        ? Math.max(1, Math.min(this.#limit, this.#running.size) >> 1)
-        : Math.min(LAG_CONCURRENCY, Math.ceil(this.#limit * GROWTH));
+    if (lagMs <= SEVERE_LAG_MS) {
+      this.#limit = Math.min(LAG_CONCURRENCY, Math.ceil(this.#limit * GROWTH));
+    } else if (startedAt >= this.#loweredAt) {
+      this.#limit = Math.max(1, Math.min(BATCH, this.#limit >> 1));
+      this.#loweredAt = clock.now();
+    }
     return lagMs > LAG_MS;
   }
 

@@ -82,8 +82,16 @@ describe('requests', () => {
     expect(started.size).toBe(LAG_CONCURRENCY + 64);
   });
 
-  it('run one at a time while the lag endangers heartbeats, and together after that', async () => {
+  it('still start as a batch after a single stall', async () => {
     turnMs = STALLED_MS;
+    await askMany(64);
+    expect(started.size).toBe(64);
+  });
+
+  it('run one at a time while the lag keeps endangering heartbeats, and together after that', async () => {
+    turnMs = STALLED_MS;
+    for (let stall = 0; stall < 6; stall++)
+      await shedder.run(new AbortController().signal, async () => {});
     await askMany(64);
     expect(names()).toEqual([0]);
     started.get(0)?.();
