@@ -2,6 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { toHex } from '../../../../src/base/bytes.ts';
+import { parametersOf } from '../../../../src/mpc/protocols/sign/machine/ecdsa-attempt.ts';
+import type { EcdsaAttempt } from '../../../../src/mpc/protocols/sign/machine/types.ts';
 import { A, B, C, FROST_MODES, Group, MODES } from './group.ts';
 import { peer } from './net.ts';
 
@@ -214,6 +216,15 @@ describe.each(MODES)('a session with several items, with %s', (mode) => {
       first.signed.sid,
     ]);
   });
+});
+
+it('N4: the ECDSA rounds of each item have an id of their own', () => {
+  const { session, attempts } = new Group('ECDSA').begin().at(A).state;
+  const [attempt] = attempts.values();
+  const ids = session.items.map((item) => parametersOf(session, attempt as EcdsaAttempt, item));
+  expect(new Set(ids.map(({ attemptId }) => toHex(attemptId))).size).toBe(4);
+  // The previous release uses the attempt's id for its only item.
+  expect(toHex(ids[0]!.attemptId)).toBe(attempt?.id);
 });
 
 describe.each(FROST_MODES)('the nonces of %s', (mode) => {
