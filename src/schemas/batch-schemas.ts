@@ -31,7 +31,6 @@ export const batchRequest = z.strictObject({
     description: "Users' signed requests that each cover several signatures, in base64",
   }),
 });
-export type BatchRequest = z.output<typeof batchRequest>;
 
 export const batchLine = z.strictObject({
   index: index.meta({ description: 'Position in `requests`' }),

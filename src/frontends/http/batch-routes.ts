@@ -19,7 +19,7 @@ import { type BatchedResponse, type Batches, itemOf, pathOf } from './batch.ts';
 import { errorBody, errorHeaders, logError, ucxiEnvelope } from './envelopes.ts';
 import { type HttpContext, nativeRequest, responseMeta, slotKindOf } from './request.ts';
 
-export interface BatchDeps {
+interface BatchDeps {
   readonly api: Api;
   readonly clock: Clock;
   readonly log: Logger;
