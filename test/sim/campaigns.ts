@@ -89,7 +89,7 @@ async function noneFails(what: Simulated, { from, seeds }: Seeds): Promise<strin
   });
 }
 
-/** Asserts invariants S1 to S6, N1, N2, K1, K2 and K4 for simulated clusters that run sessions. */
+/** Asserts invariants S1 to S7, N1, N2, K1, K2 and K4 for simulated clusters that run sessions. */
 export async function sessionsHold(seeds: Seeds): Promise<void> {
   const half = seeds.seeds / 2;
   for (const summary of await noneFails('sessions', seeds)) {
@@ -98,6 +98,9 @@ export async function sessionsHold(seeds: Seeds): Promise<void> {
     expect(count(summary, 'signatures returned')).toBeGreaterThan(half);
     expect(count(summary, 'refusals')).toBeGreaterThan(half / 2);
     expect(count(summary, 'crashes')).toBeGreaterThan(half);
+    expect(count(summary, 'seeds with several items')).toBeGreaterThan(half / 2);
+    for (const what of ['takeovers', 'refused items', 'lies'])
+      expect(count(summary, what), what).toBeGreaterThan(half / 50);
   }
 }
 

@@ -14,6 +14,7 @@ import { PROBE_EDITS } from './messages/probes.ts';
 import { type Edit, MUTANTS } from './mutants.ts';
 import { ROSTER_MUTANTS } from './roster/mutants.ts';
 import { ECDSA_MUTANTS } from './sessions/ecdsa/mutants.ts';
+import { ITEM_MUTANTS } from './sessions/groups/mutants.ts';
 import { SESSION_MUTANTS } from './sessions/mutants.ts';
 import { VERSION_MUTANTS } from './versions/mutants.ts';
 
@@ -22,6 +23,7 @@ const EDITS: readonly Edit[] = [
   ...ROSTER_MUTANTS,
   ...MESSAGE_MUTANTS,
   ...PROBE_EDITS,
+  ...ITEM_MUTANTS.flatMap(({ edits }) => edits),
   ...ACCESS_MUTANTS.map(({ edit }) => edit),
   ...[MUTANTS, LIFECYCLE_MUTANTS, SESSION_MUTANTS, ECDSA_MUTANTS, VERSION_MUTANTS, BLACKBOX_MUTANTS]
     .flat()

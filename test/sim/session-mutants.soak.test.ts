@@ -3,9 +3,15 @@
 import { describe, expect, it } from 'vitest';
 import { runMutant } from './mutate.ts';
 import { ECDSA_MUTANTS } from './sessions/ecdsa/mutants.ts';
+import { ITEM_MUTANTS } from './sessions/groups/mutants.ts';
 import { SESSION_MUTANTS } from './sessions/mutants.ts';
 
-describe.each([...SESSION_MUTANTS, ...ECDSA_MUTANTS])(
+const WITHOUT_BURSTS = [...SESSION_MUTANTS, ...ECDSA_MUTANTS].map((mutant) => ({
+  ...mutant,
+  flags: ['--no-bursts', ...(mutant.flags ?? [])],
+}));
+
+describe.each([...WITHOUT_BURSTS, ...ITEM_MUTANTS])(
   '$name',
   ({ name, edits, expects, seed = 1, flags: own = [] }) => {
     it(`is detected (${expects.join(' or ')})`, () => {

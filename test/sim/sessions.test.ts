@@ -2,7 +2,10 @@
 import { expect, it } from 'vitest';
 import { sessionsHold, simulate } from './campaigns.ts';
 
-it('upholds S1 to S6, N1, N2, K1, K2 and K4 for 200 seeds', () =>
+/** Precedes a seed whose scenario has no bursts. */
+const ONE_SEED = ['--no-bursts', '--seeds', '1', '--from'];
+
+it('upholds S1 to S7, N1, N2, K1, K2 and K4 for 200 seeds', () =>
   sessionsHold({ from: 1, seeds: 200 }));
 
 it('upholds them for 200 seeds with ECDSA keys, crashes in each round and a cheating signer', async () => {
@@ -12,16 +15,17 @@ it('upholds them for 200 seeds with ECDSA keys, crashes in each round and a chea
   for (const what of ['signatures', 'in round 1', 'in round 2', 'in round 3', 'setups revoked']) {
     expect(output).toMatch(new RegExp(`[1-9]\\d* ${what}`));
   }
+  expect(output).toMatch(/[1-9]\d* takeovers, [1-9]\d* refused items/);
 });
 
 it('does not deadlock two ECDSA sessions of one request after a holder refused both', async () => {
-  const flags = ['--ecdsa', '--seeds', '1', '--from', '105054'];
+  const flags = ['--ecdsa', ...ONE_SEED, '105054'];
   const { code, output } = await simulate('sessions', flags);
   expect(code, output).toBe(0);
 });
 
 it('completes an ECDSA session that only the last holder in the takeover order still runs', async () => {
-  const flags = ['--ecdsa', '--seeds', '1', '--from', '1919162389'];
+  const flags = ['--ecdsa', ...ONE_SEED, '1919162389'];
   const { code, output } = await simulate('sessions', flags);
   expect(code, output).toBe(0);
 });
@@ -32,22 +36,16 @@ it.for([
 ] as const)(
   'completes %s although the ECDSA takeover first picks a dead signer',
   async ([, seed]) => {
-    const { code, output } = await simulate('sessions', [
-      '--ecdsa',
-      '--seeds',
-      '1',
-      '--from',
-      seed,
-    ]);
+    const { code, output } = await simulate('sessions', ['--ecdsa', ...ONE_SEED, seed]);
     expect(code, output).toBe(0);
   },
 );
 
 it("answers a request that waits for a peer's session whose record cannot be written", async () => {
-  const flags = ['--ecdsa', '--seeds', '1', '--from', '700001670', '--trace'];
+  const flags = ['--ecdsa', ...ONE_SEED, '700001670', '--trace'];
   const { code, output } = await simulate('sessions', flags);
   expect(code, output.slice(-2_000)).toBe(0);
-  expect(output).toMatch(/-> signature of \S+ by h1: DISK_FAILED/);
+  expect(output).toMatch(/-> .* signature of \S+ by h1: DISK_FAILED/);
 });
 
 it.for([
@@ -56,12 +54,12 @@ it.for([
   ["a host replaces a reshare's link with its rival at once", '630000524'],
   ['a result arrives after its author has lost power', '640004607'],
 ] as const)('keeps the invariants if %s', async ([, seed]) => {
-  const { code, output } = await simulate('sessions', ['--ecdsa', '--seeds', '1', '--from', seed]);
+  const { code, output } = await simulate('sessions', ['--ecdsa', ...ONE_SEED, seed]);
   expect(code, output).toBe(0);
 });
 
 it('does not fork a key if operators ask for two reshares at once', async () => {
-  const flags = ['--ecdsa', '--seeds', '1', '--from', '1435468039', '--trace'];
+  const flags = ['--ecdsa', ...ONE_SEED, '1435468039', '--trace'];
   const { code, output } = await simulate('sessions', flags);
   expect(code, output.slice(-2_000)).toBe(0);
   expect(output).not.toContain('key resolve');
@@ -81,6 +79,6 @@ it.each([
   410564, 427195, 438992, 478626, 479775, 545251, 903103, 903766, 904997, 906315, 931848, 1037242,
   2004208, 3012707,
 ])('upholds the invariants for regression seed %i', async (seed) => {
-  const { code, output } = await simulate('sessions', ['--seeds', '1', '--from', `${seed}`]);
+  const { code, output } = await simulate('sessions', [...ONE_SEED, `${seed}`]);
   expect(code, output).toBe(0);
 });

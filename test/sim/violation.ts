@@ -21,8 +21,10 @@ export const INVARIANTS = [
   'S4',
   'S5',
   'S6',
+  'S7',
   'N1',
   'N2',
+  'N4',
   /** The rules for the OT setups of ECDSA, which sessions/ecdsa/observer.ts lists. */
   'OT',
   'K1',

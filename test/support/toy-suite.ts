@@ -67,12 +67,22 @@ const lambda = (index: number, indexes: readonly number[]): bigint =>
     .filter((other) => other !== index)
     .reduce((l, other) => mod(l * BigInt(other) * inverse(BigInt(other - index))), 1n);
 
-/** Toy keys sign only at the empty path. */
+/** Returns a scalar or an element with a derivation's tweak added. */
+export const addTweak = (bytes: Uint8Array, tweak: bigint): Uint8Array =>
+  scalarBytes(scalarOf(bytes) + tweak);
+
+/** Toy keys sign only at the empty path, unless test/sim/sessions/derive.ts derives them. */
 export const TOY_DERIVATION: Pick<FrostSuite, 'deriveShare' | 'derivePublic'> = {
-  deriveShare: ({ index, signingShare }) => ({ index, signingShare: signingShare.copy() }),
-  derivePublic(key, { tweak }) {
-    if (tweak !== 0n) throw new BzzzError('INTERNAL', 'toy keys have no derivation');
-    return key;
+  deriveShare: ({ index, signingShare }, { tweak }) => ({
+    index,
+    signingShare:
+      tweak === 0n ? signingShare.copy() : new Secret(addTweak(reveal(signingShare), tweak)),
+  }),
+  derivePublic(key, { tweak, publicKey }) {
+    if (tweak === 0n) return key;
+    const verifyingShares = key.verifyingShares.map((point) => addTweak(point, tweak));
+    const commitments = key.commitments.with(0, publicKey);
+    return { ...key, groupKey: publicKey, commitments, verifyingShares };
   },
 };
 

@@ -32,6 +32,13 @@ export const NO_STATS = {
   refusals: 0,
   signatures: 0,
   failures: 0,
+  /** 1 if a session had several items, and 1 if such a session started during the faults. */
+  groupSeeds: 0,
+  faultyGroupSeeds: 0,
+  // In sessions with several items: takeovers, refusals of one item by one holder, and false shares.
+  takeovers: 0,
+  refusedItems: 0,
+  lies: 0,
   // ECDSA only: crashes in each round, the cheater's false messages, and revoked OT setups.
   round1: 0,
   round2: 0,
@@ -53,7 +60,7 @@ export class Checker {
    * shares.
    */
   readonly suspects = new Set<PeerId>();
-  /** Session and peer of each refusal that another host has seen. */
+  /** Session and peer of each refusal of a whole session that another host has seen. */
   readonly refusals = new Set<string>();
   readonly losses: Losses;
   readonly #world: World;
@@ -341,7 +348,8 @@ export class Checker {
     // at once emits no `key.refreshed`, but it has failed the rival's session.
     if (kind === 'key.refreshed' || kind === 'session.failed') this.#checkCertificates(host);
     if (kind === 'key.repaired') this.losses.onRepaired(process, String(data.keyId) as KeyId);
-    if (data.event === 'refused') this.refusals.add(`${data.sessionId} ${data.peerId}`);
+    if (data.event === 'refused' && data.items === undefined)
+      this.refusals.add(`${data.sessionId} ${data.peerId}`);
     if (data.event === 'started') process.machines.add(String(data.sessionId));
     if (kind === 'session.joined' && data.author === undefined) {
       const joined = this.#joined.get(process) ?? new Set();
@@ -363,15 +371,16 @@ export class Checker {
     if (data.event === 'culprit') culprits.push(String(data.peerId ?? data.party));
     if (kind === 'party.faulty' || kind === 'party.reported') culprits.push(host.id);
     for (const culprit of culprits) {
-      if (this.suspects.has(culprit as PeerId)) continue;
+      if (this.suspects.has(culprit as PeerId) || this.#world.liar.mayBeBlamed(culprit)) continue;
       this.fail('S5', `${host.name} blames honest host ${culprit.slice(-4)} (${kind})`);
     }
   }
 
-  /** Fails on an error-level log entry, unless a disk fault, restore or clone explains it. */
+  /** Fails on an error-level log entry, unless a disk fault, restore, clone or lie explains it. */
   onErrorLog({ host }: Process, message: string, fields: object): void {
     const code = 'code' in fields ? fields.code : undefined;
     if (this.suspects.size > 0 || code === 'DISK_FAILED') return;
+    if (message.includes('have proof') && this.#world.liar.mayBeBlamed(host.id)) return;
     if ('keyId' in fields && this.losses.list.some((loss) => loss.host === host)) return;
     this.#record(() => {
       this.fail('ANSWER', `${host.name} logged an error: ${message} ${JSON.stringify(fields)}`);

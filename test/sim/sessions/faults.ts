@@ -5,6 +5,7 @@
 
 import { Disk } from '../disk.ts';
 import { pickWeighted } from '../random.ts';
+import { scheduleBursts } from './groups/bursts.ts';
 import type { Host } from './host.ts';
 import type { Fault } from './plan.ts';
 import type { Process } from './process.ts';
@@ -22,6 +23,7 @@ import type { World } from './world.ts';
 export function scheduleChaos(world: World): void {
   const { plan, rng } = world;
   world.peaceful = false;
+  world.hasItemFaults = true;
   for (let at = rng.exponential(plan.everyMs); at < plan.chaosMs;) {
     world.at(at, () => injectFault(world, pickWeighted(rng, plan.faults)));
     at += rng.exponential(plan.everyMs);
@@ -47,6 +49,7 @@ export function scheduleChaos(world: World): void {
   for (let i = 0; i < plan.requests; i++) {
     world.at(rng.between(0, (2 * plan.chaosMs) / 3), () => randomSignature(world));
   }
+  if (plan.bursts !== undefined) scheduleBursts(world, plan.bursts);
 }
 
 /** Returns the processes that can currently serve requests. */
@@ -75,7 +78,8 @@ function randomSignature(world: World): void {
   const keys = process.deps?.keyring.list() ?? [];
   if (keys.length === 0) return;
   const { key } = rng.pick(keys);
-  requestSignature(world, process, key, messageOf(rng.below(plan.messages)), rng.chance(0.1));
+  const message = messageOf(rng.below(plan.messages));
+  requestSignature(world, process, key, message, { fresh: rng.chance(0.1) });
 }
 
 function randomRefresh(world: World): void {

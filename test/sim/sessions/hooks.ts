@@ -24,6 +24,10 @@ if (IS_ECDSA) {
 registerHooks({
   resolve(specifier, context, next) {
     const found = next(specifier, context);
+    const isDerivation =
+      found.url === source('threshold/derivation/derive.ts') &&
+      context.parentURL === source('mpc/policy/request-options.ts');
+    if (isDerivation) return { ...found, url: own('derive.ts') };
     const isVerifier =
       found.url === source('threshold/suites/ecdsa.ts') &&
       context.parentURL === source('mpc/protocols/sign/machine/result.ts');

@@ -10,9 +10,15 @@ import type { World } from './world.ts';
 /** Leaves time for a takeover from a paused requester. */
 const timeoutOf = ({ plan }: World): number => plan.ttlMs + Math.ceil(ecdsaExtraMs(plan));
 
-function send(world: World, { process }: Host, key: KeyInfo, message: Uint8Array): ClientRequest {
+function send(
+  world: World,
+  { process }: Host,
+  key: KeyInfo,
+  message: Uint8Array,
+  path?: string,
+): ClientRequest {
   if (process === undefined) throw new Error('the host is down');
-  return requestSignature(world, process, key, message, false, timeoutOf(world));
+  return requestSignature(world, process, key, message, { path, timeoutMs: timeoutOf(world) });
 }
 
 async function signatureOf(world: World, call: ClientRequest): Promise<string | undefined> {
@@ -29,8 +35,8 @@ export async function checkConvergence(
   holders: readonly Host[],
 ): Promise<void> {
   const calls = world.requests.filter((call) => call.key?.keyId === key.keyId);
-  for (const [address, message] of new Map(calls.map((call) => [call.address, call.message]))) {
-    if (!address || message === undefined) continue;
+  for (const [address, { message, path }] of new Map(calls.map((call) => [call.address, call]))) {
+    if (!address || message === undefined || world.items.mayBeForbidden(message)) continue;
     const [first] = world.records
       .of(holders, address)
       .map((bytes) => openResult(bytes, world.clusterId))
@@ -38,7 +44,7 @@ export async function checkConvergence(
     // The hosts that had the result may be gone for good.
     if (first === undefined) continue;
     for (const host of holders) {
-      const signature = await signatureOf(world, send(world, host, key, message));
+      const signature = await signatureOf(world, send(world, host, key, message, path));
       if (signature !== toHex(first.record.signature))
         world.checker.fail('S6', `${host.name} does not return the signature at ${address}`);
     }

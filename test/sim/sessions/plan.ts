@@ -58,6 +58,23 @@ export interface Conditions extends NetworkConditions {
   readonly diskMs: number;
 }
 
+/** Concurrent requests for the initial key, and the faults that hit single items of a session. */
+export interface Bursts {
+  readonly count: number;
+  /** The most requests in a burst. */
+  readonly size: number;
+  /** The indices of the hosts that have a policy program. */
+  readonly programs: readonly number[];
+  /** If true, the key gets a rule that forbids some items while the bursts run. */
+  readonly changesRules: boolean;
+  /** What the second host does to some of its FROST shares. */
+  readonly lie: 'corrupt' | 'omit' | 'decline' | 'refuse' | undefined;
+  /** If true, the cheating ECDSA signer is honest for every other item. */
+  readonly cheatsOnSome: boolean;
+  /** The index of a holder that lacks the tag `groups/1`. */
+  readonly oldHolder: number | undefined;
+}
+
 export interface Plan extends Conditions {
   readonly hosts: number;
   readonly threshold: number;
@@ -82,6 +99,7 @@ export interface Plan extends Conditions {
   readonly requests: number;
   /** Number of distinct messages. Fewer messages mean more duplicate requests. */
   readonly messages: number;
+  readonly bursts?: Bursts;
   /** Fraction of crashes and partitions that peers detect immediately. */
   readonly notice: number;
   /** Mean time until a crashed process restarts. */
@@ -201,4 +219,24 @@ export function withEcdsaFaults(plan: Plan, rng: Rng): Plan {
   // Key generation is the most expensive part of a seed, and mostly the same as for FROST keys.
   const keygens = rng.chance(0.2) ? plan.keygens : 0;
   return { ...plan, keygens, requests, hazards: { ...plan.hazards, ...hazards }, ...cheat };
+}
+
+/** Adds bursts to most plans. */
+export function withBursts(plan: Plan, rng: Rng, isEcdsa: boolean): Plan {
+  if (rng.chance(0.1)) return plan;
+  const { holders, keygens, refreshes, reshares, repairs } = plan;
+  // A host with a policy program signs its own requests one by one, so one holder has none.
+  const others = rng.shuffled(Array.from({ length: holders }, (_, i) => i)).slice(1);
+  const isKeyStable = keygens + refreshes + reshares + repairs === 0;
+  const lies = !isEcdsa && rng.chance(0.3);
+  const bursts: Bursts = {
+    count: 1 + rng.below(3),
+    size: isEcdsa ? rng.pick([2, 3, 5]) : rng.pick([3, 4, 6]),
+    programs: rng.chance(0.6) ? others.slice(0, 1 + rng.below(others.length)) : [],
+    changesRules: isKeyStable && rng.chance(0.7),
+    lie: lies ? rng.pick(['corrupt', 'omit', 'decline', 'refuse'] as const) : undefined,
+    cheatsOnSome: rng.chance(0.5),
+    oldHolder: rng.chance(0.08) ? rng.below(holders) : undefined,
+  };
+  return { ...plan, bursts };
 }

@@ -6,8 +6,11 @@
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { parsePath } from '../../../src/threshold/derivation/path.ts';
+import { deriveKey } from './derive.ts';
 import { verifyEcdsa } from './ecdsa/curves.ts';
 import type { Host } from './host.ts';
+import { HAS_BURSTS } from './mode.ts';
 import type { Process } from './process.ts';
 import { SUITE_NAME } from './suite.ts';
 import type { World } from './world.ts';
@@ -19,7 +22,9 @@ export interface ClientRequest {
   readonly sentAt: number;
   readonly key: KeyInfo | undefined;
   readonly message: Uint8Array | undefined;
-  readonly fresh: boolean;
+  readonly path: string | undefined;
+  /** On the host's monotonic clock. */
+  readonly deadline: number;
   readonly abort: AbortController;
   /** The result: a signature in hex, or a key id. */
   response: string | undefined;
@@ -31,18 +36,29 @@ export interface ClientRequest {
 
 export const messageOf = (n: number): Uint8Array => utf8Bytes(`message ${n}`);
 
+/** The rate limit of the keys. Only a fault makes a requester exceed it. */
+export const PER_MINUTE = 600;
+
+interface SignOptions {
+  readonly path?: string | undefined;
+  readonly fresh?: boolean;
+  readonly timeoutMs?: number;
+}
+
 /** Requests a signature. The outcome is recorded in the returned object. */
 export function requestSignature(
   world: World,
   process: Process,
   key: KeyInfo,
   message: Uint8Array,
-  fresh = false,
-  timeoutMs = world.plan.ttlMs,
+  { path, fresh = false, timeoutMs = world.plan.ttlMs }: SignOptions = {},
 ): ClientRequest {
-  const call = newRequest(process, `signature of ${key.name} by`, key, message, fresh);
+  const text = Buffer.from(message).toString().replace(/\.+$/, '...');
+  const what = `"${text}"${path === undefined ? '' : ` at ${path}`}: signature of ${key.name} by`;
+  const deadline = process.clock().now() + timeoutMs;
+  const call: ClientRequest = { ...newRequest(process, what), key, message, path, deadline };
   const { signal } = call.abort;
-  const request = { key: key.keyId, message, fresh, timeoutMs };
+  const request = { key: key.keyId, message, path, fresh, timeoutMs };
   const work = process.party?.sign(request, signal).then((document) => {
     checkSignature(world, call, document.signature, document.signers);
     call.address = document.address;
@@ -59,13 +75,14 @@ export function requestKey(
   parties: readonly Host[],
 ): ClientRequest {
   const name = `key-${world.unique()}`;
-  const call = newRequest(process, `key ${name} from`, undefined, undefined, false);
+  const call = newRequest(process, `key ${name} from`);
   const request = {
     name,
     suite: SUITE_NAME,
     threshold,
     timeoutMs: world.plan.ttlMs,
     participants: parties.map(({ id }) => id),
+    ...(HAS_BURSTS && { limits: { perMinute: PER_MINUTE } }),
   };
   const work = process.party?.createKey(request, call.abort.signal).then(({ keyId }) => keyId);
   return track(world, call, work);
@@ -73,7 +90,7 @@ export function requestKey(
 
 /** Requests new shares for the same holders and threshold. */
 export function requestRefresh(world: World, process: Process, key: KeyInfo): ClientRequest {
-  const call = newRequest(process, `refresh of ${key.name} by`, undefined, undefined, false);
+  const call = newRequest(process, `refresh of ${key.name} by`);
   const request = { key: key.keyId, timeoutMs: world.plan.ttlMs };
   const work = process.party?.changeKey(request, call.abort.signal);
   return track(
@@ -92,13 +109,7 @@ export function requestReshare(
   parties: readonly Host[],
 ): ClientRequest {
   const to = `${threshold} of ${parties.map(({ name }) => name).join()}`;
-  const call = newRequest(
-    process,
-    `reshare of ${key.name} to ${to} by`,
-    undefined,
-    undefined,
-    false,
-  );
+  const call = newRequest(process, `reshare of ${key.name} to ${to} by`);
   const request = {
     key: key.keyId,
     threshold,
@@ -113,6 +124,23 @@ export function requestReshare(
   );
 }
 
+/** Requests a rule that limits the size of messages. */
+export function requestSizeLimit(
+  world: World,
+  process: Process,
+  key: KeyInfo,
+  messageBytes: number,
+): ClientRequest {
+  const call = newRequest(process, `size limit for ${key.name} by`);
+  const request = { key: key.keyId, limits: { messageBytes }, timeoutMs: world.plan.ttlMs };
+  const work = process.party?.changeRules(request, call.abort.signal);
+  return track(
+    world,
+    call,
+    work?.then(({ keyId }) => keyId.slice(0, 8)),
+  );
+}
+
 /** Requests the repair of a host's lost share. */
 export function requestRepair(
   world: World,
@@ -121,7 +149,7 @@ export function requestRepair(
   victim: Host,
 ): ClientRequest {
   const what = `repair of ${key.name} on ${victim.name} by`;
-  const call = newRequest(process, what, undefined, undefined, false);
+  const call = newRequest(process, what);
   const request = { key: key.keyId, peer: victim.id, timeoutMs: world.plan.ttlMs };
   const work = process.party?.repairKey(request, call.abort.signal);
   return track(
@@ -131,22 +159,17 @@ export function requestRepair(
   );
 }
 
-function newRequest(
-  process: Process,
-  what: string,
-  key: KeyInfo | undefined,
-  message: Uint8Array | undefined,
-  fresh: boolean,
-): ClientRequest {
+function newRequest(process: Process, what: string): ClientRequest {
   const { host, world } = process;
   return {
     what: `${what} ${host.name}`,
     host,
     process,
     sentAt: world.now,
-    key,
-    message,
-    fresh,
+    key: undefined,
+    message: undefined,
+    path: undefined,
+    deadline: Number.POSITIVE_INFINITY,
     abort: new AbortController(),
     response: undefined,
     error: undefined,
@@ -178,7 +201,7 @@ function track(
 }
 
 /**
- * S2: a returned signature must be valid for this message and key, and come from the key's holders.
+ * S2: a returned signature must be valid for this message, key and path, and come from the key's holders.
  */
 function checkSignature(
   world: World,
@@ -186,7 +209,7 @@ function checkSignature(
   signature: string,
   signers: readonly string[],
 ): void {
-  const { key, message } = call;
+  const { key, message, path = 'm' } = call;
   if (key === undefined || message === undefined) return;
   const suite = world.suites.get(key.suite);
   const bytes = new Uint8Array(Buffer.from(signature, 'hex'));
@@ -196,7 +219,7 @@ function checkSignature(
   };
   const valid =
     suite?.use === 'frost'
-      ? suite.verify(key.groupKey, message, bytes)
+      ? suite.verify(deriveKey(key, parsePath(key.suite, path)).publicKey, message, bytes)
       : verifyEcdsa(key.suite, key.groupKey, 'sha256', message, bytes);
   // The key may have been reshared since the request was made.
   if (valid && (isSet(key) || world.checker.epochs(key.keyId).some(isSet))) return;

@@ -5,9 +5,9 @@
  */
 
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
-import { equalBytes, sha256 } from '../../../src/base/bytes.ts';
+import { equalBytes } from '../../../src/base/bytes.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
-import { isReshare, isSigning } from '../../../src/mpc/proposal.ts';
+import { isReshare } from '../../../src/mpc/proposal.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { Disk } from '../disk.ts';
@@ -18,6 +18,9 @@ import { asViolation } from './cluster.ts';
 import { ecdsaExtraMs } from './ecdsa/takeover.ts';
 import { scheduleChaos } from './faults.ts';
 import { isForked, resolveForks } from './forks.ts';
+import { checkIndependence } from './groups/independence.ts';
+import { describeItem, type Item } from './groups/ledger.ts';
+import { lacksGroups } from './groups/previous-release.ts';
 import type { Host } from './host.ts';
 import { checkConvergence, checkPausedRequester } from './one-signature.ts';
 import type { Process } from './process.ts';
@@ -63,7 +66,8 @@ export async function runSeed(seed: number, trace: boolean): Promise<SeedResult<
 async function startCluster(world: World): Promise<void> {
   const { plan, list } = world;
   const size = `${plan.threshold} of ${plan.holders} on ${plan.hosts}`;
-  const disks = plan.requests === 0 ? [] : (firstDisks.get(size) ?? (await makeDisks(size)));
+  const hasKey = plan.requests > 0 || plan.bursts !== undefined;
+  const disks = !hasKey ? [] : (firstDisks.get(size) ?? (await makeDisks(size)));
   for (const [i, contents] of disks.entries()) {
     const host = list[i];
     if (host !== undefined) host.disk = new Disk(contents);
@@ -121,7 +125,7 @@ async function healAndCheck(world: World): Promise<void> {
   }
   await world.run(100);
   checker.checkDisks();
-  const required = sessionsThatMustComplete(world, honest(world, alive));
+  const required = itemsThatMustComplete(world, honest(world, alive));
   await world.run(RESPONSE_TIMEOUT_MS + 1_000);
   await checkCompleted(world, alive, required);
   await resolveForks(world, alive);
@@ -138,6 +142,11 @@ async function healAndCheck(world: World): Promise<void> {
     if (holders.length < key.threshold) continue;
     await checkConvergence(world, key, holders);
     await checkPausedRequester(world, key, holders);
+    if (plan.bursts === undefined || world.rng.chance(0.5)) continue;
+    await checkIndependence(world, key, holders);
+    await world.run(100);
+    await world.run(timeLeft(world, alive));
+    checkAllEnded(world, alive);
   }
   checker.checkDisks();
 }
@@ -153,45 +162,48 @@ function survivors(world: World): readonly Host[] {
   return originals.filter((host) => holders.includes(host) || rng.chance(0.5));
 }
 
-/** A cheating ECDSA signer stays up, but the others must succeed without it. */
-const honest = ({ ecdsa }: World, hosts: readonly Host[]): readonly Host[] =>
-  hosts.filter((host) => !ecdsa.isCheater(host));
+/** A faulty signer stays up, but the others must succeed without it. */
+const honest = ({ ecdsa, liar }: World, hosts: readonly Host[]): readonly Host[] =>
+  hosts.filter((host) => !ecdsa.isCheater(host) && !liar.is(host));
 
-interface RequiredSession {
+interface RequiredItem {
   readonly host: Host;
-  readonly sid: string;
+  readonly item: Item;
   readonly key: string | undefined;
+  /** The holders that could sign it when the faults ended. */
+  readonly able: readonly Host[];
 }
 
-/**
- * S3: returns the signing sessions that must complete, because at least t of their holders can
- * sign.
- */
-function sessionsThatMustComplete(
-  world: World,
-  alive: readonly Host[],
-): readonly RequiredSession[] {
-  if (world.checker.suspects.size > 0) return [];
-  const neededMs = RESPONSE_TIMEOUT_MS + 1_500 + ecdsaExtraMs(world.plan);
+/** S3: returns the items that must complete, because at least t holders can sign them. */
+function itemsThatMustComplete(world: World, alive: readonly Host[]): readonly RequiredItem[] {
+  const { checker, items, plan } = world;
+  if (checker.suspects.size > 0) return [];
+  const neededMs = RESPONSE_TIMEOUT_MS + 1_500 + ecdsaExtraMs(plan);
+  const keys = [...checker.keys.values()];
   return alive.flatMap((host) => {
     const { process } = host;
     return (process?.party?.sessions.list() ?? []).flatMap((session) => {
+      const { sessionId: sid, parties } = session;
       const left = Date.parse(session.expiresAt) - (process?.deps?.clock.wallMs() ?? 0);
       if (session.kind !== 'sign' || left < neededMs) return [];
-      if (process === undefined || !runsMachine(process, session.sessionId)) return [];
+      if (process === undefined || !runsMachine(process, sid)) return [];
       if (isOver(session.state)) return [];
-      const keys = [...world.checker.keys.values()];
-      const able = session.parties.filter(({ peerId }) => {
-        const other = alive.find(({ id }) => id === peerId);
-        const refusal = `${session.sessionId} ${peerId}`;
+      const holders = alive.filter((other) => {
+        const refusal = `${sid} ${other.id}`;
         const refused =
-          world.checker.refusals.has(refusal) ||
-          world.list.some((one) => one.process?.refusals.has(refusal));
-        if (other === undefined || refused || !holdsShare(world, other, keys)) return false;
-        return couldSign(other, session.sessionId);
+          checker.refusals.has(refusal) ||
+          world.list.some((one) => one.process?.refusals.has(refusal)) ||
+          (lacksGroups(world, other.id) && !items.isVersion1(sid));
+        if (refused || !parties.some(({ peerId }) => peerId === other.id)) return false;
+        return holdsShare(world, other, keys) && couldSign(other, sid);
       });
-      const threshold = world.plan.threshold;
-      return able.length < threshold ? [] : [{ host, sid: session.sessionId, key: session.keyId }];
+      return items.of(sid).flatMap((item) => {
+        const isOpenOn = (one: Host): boolean =>
+          !items.isRefusedBy(one, item) && !(one.process && item.outcomes.has(one.process));
+        const able = holders.filter(isOpenOn);
+        if (!isOpenOn(host) || able.length < plan.threshold) return [];
+        return [{ host, item, key: session.keyId, able }];
+      });
     });
   });
 }
@@ -219,33 +231,30 @@ const isOver = (state: string): boolean =>
  * session needs the cheater because an honest holder has refused it. The cheater responds, so the
  * session does not count as stuck, and equal requests wait for it.
  */
-function waitsForCheater(world: World, alive: readonly Host[], messageHash: Uint8Array): boolean {
-  const { plan, checker } = world;
+function waitsForCheater(world: World, alive: readonly Host[], message: Uint8Array): boolean {
+  const { plan, checker, items } = world;
   if (plan.cheat === undefined) return false;
   return alive.some(({ process }) =>
     (process?.party?.sessions.list() ?? []).some(({ sessionId, state, parties }) => {
-      const hashes = messageHashesOf(process, sessionId);
-      if (isOver(state) || !hashes.some((hash) => equalBytes(hash, messageHash))) return false;
+      const item = items.of(sessionId).find((one) => equalBytes(one.message, message));
+      if (isOver(state) || item === undefined) return false;
       const holders = honest(world, alive).filter(({ id }) =>
         parties.some((one) => one.peerId === id),
       );
-      const willing = holders.filter(({ id }) => !checker.refusals.has(`${sessionId} ${id}`));
+      const willing = holders.filter(
+        (host) =>
+          !checker.refusals.has(`${sessionId} ${host.id}`) && !items.isRefusedBy(host, item),
+      );
       return willing.length < holders.length && willing.length < plan.threshold;
     }),
   );
 }
 
-function messageHashesOf(process: Process | undefined, sid: string): readonly Uint8Array[] {
-  const signed = process?.deps?.sessions.get(sid as SessionId)?.signed;
-  if (signed === undefined || !isSigning(signed)) return [];
-  return signed.proposal.items.map(({ messageHash }) => messageHash);
-}
-
-/** S3: the required sessions have completed, or do so after the slower takeover of ECDSA. */
+/** S3: the required items have completed, or do so after the slower takeover of ECDSA. */
 async function checkCompleted(
   world: World,
   alive: readonly Host[],
-  required: readonly RequiredSession[],
+  required: readonly RequiredItem[],
 ): Promise<void> {
   const findLate = () => required.find((one) => isLate(world, alive, one));
   if (findLate() !== undefined && ecdsaExtraMs(world.plan) > 0) {
@@ -253,26 +262,34 @@ async function checkCompleted(
   }
   const late = findLate();
   if (late === undefined) return;
-  world.checker.fail(
-    'S3',
-    `session ${late.sid.slice(0, 8)} is ${stateOf(late)} at ${late.host.name} after the faults`,
-  );
+  const { item, host } = late;
+  const state = stateOf(world, host, item);
+  world.checker.fail('S3', `${describeItem(item)} is ${state} at ${host.name} after the faults`);
 }
 
-function isLate(world: World, alive: readonly Host[], session: RequiredSession): boolean {
-  if (stateOf(session) === 'completed') return false;
+function isLate(world: World, alive: readonly Host[], required: RequiredItem): boolean {
+  const { host, item, key, able } = required;
+  if (stateOf(world, host, item) === 'completed') return false;
   // A host that missed the cancellation only sees the other holders refuse.
-  if (alive.some((host) => stateOf({ ...session, host }) === 'cancelled')) return false;
-  const hashes = messageHashesOf(session.host.process, session.sid);
-  if (hashes.some((hash) => waitsForCheater(world, alive, hash))) return false;
+  if (item.isCancelled || alive.some((one) => stateOf(world, one, item) === 'cancelled'))
+    return false;
+  // A holder that joined after the faults may still have had no tokens for the requester.
+  if (able.filter(({ id }) => !item.rateLimitedBy.has(id)).length < world.plan.threshold)
+    return false;
+  if (waitsForCheater(world, alive, item.message)) return false;
   // After a refresh or reshare, holders no longer sign with the old epoch's shares.
   const keys = [...world.checker.keys.values()];
-  return !keys.some(({ keyId, epoch }) => keyId === session.key && epoch > 0);
+  return !keys.some(({ keyId, epoch }) => keyId === key && epoch > 0);
 }
 
-const stateOf = ({ host, sid }: RequiredSession): string =>
-  host.process?.party?.sessions.list().find(({ sessionId }) => sessionId === sid)?.state ??
-  'forgotten';
+/** The only item of a session has the session's state. */
+function stateOf({ items }: World, { process }: Host, { sid, outcomes }: Item): string {
+  if (process === undefined) return 'forgotten';
+  if (items.of(sid).length > 1)
+    return outcomes.get(process)?.replace('ok', 'completed') ?? 'unfinished';
+  const session = process.party?.sessions.list().find(({ sessionId }) => sessionId === sid);
+  return session?.state ?? 'forgotten';
+}
 
 /** S3, S6: without faults every request completes, and all hosts return the same signature. */
 async function checkAgreement(
@@ -346,7 +363,7 @@ async function checkSameSignature(
   settledAt: number,
 ): Promise<void> {
   const { rng } = world;
-  if (waitsForCheater(world, holders, sha256(message))) return;
+  if (waitsForCheater(world, holders, message)) return;
   const calls: ClientRequest[] = [];
   for (const { process } of rng.shuffled(holders).slice(0, 2)) {
     if (process?.party === undefined) continue;
@@ -406,7 +423,8 @@ function checkAllEnded(world: World, alive: readonly Host[]): void {
   for (const { process, name, id } of alive) {
     // The events of two hosts with one identity do not form a valid chain.
     if (world.checker.suspects.has(id)) continue;
-    for (const session of openSessionsOf(process)) {
+    const open = openSessionsOf(process);
+    for (const session of open) {
       const { sessionId, state, kind, initiator } = session;
       // A session that the holders started later may still have time left.
       if (timeOf(session, process, world) > 0) continue;
@@ -414,6 +432,8 @@ function checkAllEnded(world: World, alive: readonly Host[]): void {
       const which = `${kind} session ${sessionId.slice(0, 8)}`;
       world.checker.fail('S1', `${which} is still ${state} at ${name} after its deadline`);
     }
+    const sids = open.map(({ sessionId }) => sessionId);
+    if (process !== undefined) world.items.checkEnded(process, sids);
   }
   for (const { what, process, response: answer, error } of world.requests) {
     if (process.dead || (answer ?? error) !== undefined) continue;

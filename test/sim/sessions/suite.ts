@@ -8,6 +8,7 @@ import { toHex } from '../../../src/base/bytes.ts';
 import { Secret } from '../../../src/threshold/secret.ts';
 import type {
   FrostSuite,
+  Message,
   NonceCommitment,
   SigningNonces,
   Suite,
@@ -74,6 +75,18 @@ export function ledgerSuite(fail: Spend): FrostSuite {
       return bytes;
     },
   };
+}
+
+/** Wraps FROST suites so that they report each message before they create a share for it. */
+export function observed(suites: Suites, onSign: (message: Message) => void): Suites {
+  const wrap = (suite: FrostSuite): FrostSuite => ({
+    ...suite,
+    sign(key, share, nonces, list, message) {
+      onSign(message);
+      return suite.sign(key, share, nonces, list, message);
+    },
+  });
+  return new Map([...suites].map(([name, one]) => [name, one.use === 'frost' ? wrap(one) : one]));
 }
 
 /** Wraps a suite so that its repair deltas are valid scalars that do not add up to its share. */

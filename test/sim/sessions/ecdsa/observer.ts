@@ -4,6 +4,7 @@
  *
  * - N1: a nonce share appears in only one attempt, and for one item.
  * - N2: a process sends each round of an attempt once for each item.
+ * - N4: it sends no round of an attempt that it has aborted.
  * - S5: only the cheater's OT setups are revoked.
  * - OT: no fragment follows a corrupted message (rule 12). After a revocation, the peer gets no
  *   message or offer for a minute (rules 7 to 9). No setup serves two epochs of a key (rule 19).
@@ -13,14 +14,13 @@ import { toHex } from '../../../../src/base/bytes.ts';
 import { isSigning } from '../../../../src/mpc/proposal.ts';
 import {
   type MessageOf,
-  openMessage,
+  type SigningMessage,
   signMessage,
 } from '../../../../src/mpc/protocols/sign/machine/messages.ts';
-import { TOPICS, wire } from '../../../../src/mpc/runtime/wire.ts';
+import { wire } from '../../../../src/mpc/runtime/wire.ts';
 import { type Layout, pack, unpack } from '../../../../src/threshold/dkls/bytes.ts';
 import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../../src/threshold/dkls/signer.ts';
 import { Violation } from '../../violation.ts';
-import { openEnvelope } from '../envelope.ts';
 import type { Host } from '../host.ts';
 import type { EcdsaRound } from '../plan.ts';
 import type { Process } from '../process.ts';
@@ -28,8 +28,6 @@ import type { World } from '../world.ts';
 
 type Watched = MessageOf<'round' | 'fragment'>;
 
-/** The `kind` fields of the watched messages, as they appear in DAG-CBOR. */
-const MARKERS = ['dkinderound', 'dkindhfragment'].map((text) => Buffer.from(text));
 const PENALTY_MS = 60_000;
 
 /** What to do with an outgoing message. */
@@ -44,7 +42,9 @@ export class EcdsaObserver {
   readonly #world: World;
   /** The value that was first recorded under each name. */
   readonly #first = new Map<string, string>();
-  /** Receiver and attempt of each message that the cheater corrupted detectably. */
+  /** Sender and attempt of each abort. */
+  readonly #aborted = new Set<string>();
+  /** Receiver, attempt and item of each message that the cheater corrupted detectably. */
   readonly #corrupted = new Set<string>();
   /** When a process revoked its setup with a peer, on its own clock. */
   readonly #revokedAt = new Map<string, number>();
@@ -67,31 +67,39 @@ export class EcdsaObserver {
     this.#fail('S5', process, 'revoked its OT setup with an honest host');
   }
 
-  onSend(process: Process, to: PeerId, topic: string, body: Uint8Array): Verdict {
-    if (topic === TOPICS.otSetup) this.#checkNotRevoked(process, to);
-    const text = Buffer.from(body.buffer, body.byteOffset, body.byteLength);
-    if (topic !== TOPICS.message || !MARKERS.some((marker) => text.includes(marker)))
-      return { body };
-    const { sid, envelope } = wire.readMessage(body);
-    const { clusterId } = this.#world;
-    const { message } = openMessage(sid, envelope, { clusterId, open: openEnvelope });
+  onSetup(process: Process, to: PeerId): void {
+    this.#checkNotRevoked(process, to);
+  }
+
+  onSend(process: Process, to: PeerId, message: SigningMessage, body: Uint8Array): Verdict {
+    if (message.kind === 'abort') this.#aborted.add(`${nameOf(process)} ${toHex(message.attempt)}`);
     if (message.kind !== 'round' && message.kind !== 'fragment') return { body };
+    const { sid } = message;
     this.#check(process, to, sid, message);
     const round = message.kind === 'round' ? (`round${message.round}` as const) : 'round3';
-    const cheats = this.isCheater(process.host) && this.#world.rng.chance(0.8);
+    const [item = 0] = this.#itemsOf(message);
+    const isSpared = this.#world.plan.bursts?.cheatsOnSome === true && item % 2 === 0;
+    const cheats = this.isCheater(process.host) && !isSpared && this.#world.rng.chance(0.8);
     return { round, body: cheats ? this.#cheat(process, to, message, round, body) : body };
+  }
+
+  #itemsOf(message: Watched): readonly number[] {
+    return message.kind === 'round' ? [message.item ?? 0] : this.#world.items.positionsOf(message);
   }
 
   #check(process: Process, to: PeerId, sid: SessionId, message: Watched): void {
     const attempt = toHex(message.attempt);
     const name = nameOf(process);
     if (message.kind === 'fragment') {
-      if (this.#corrupted.has(`${process.host.id} ${attempt}`)) {
+      const runs = this.#itemsOf(message).map((item) => runName(message.attempt, item));
+      if (runs.some((run) => this.#corrupted.has(`${process.host.id} ${run}`))) {
         this.#fail('OT', process, 'sent a fragment after a corrupted message');
       }
       return;
     }
     this.#checkNotRevoked(process, to);
+    if (this.#aborted.has(`${name} ${attempt}`))
+      this.#fail('N4', process, 'continued an attempt that it had aborted');
     const run = runName(message.attempt, message.item);
     if (this.#differs(`${name} ${to} ${run} ${message.round}`, toHex(message.data))) {
       this.#fail('N2', process, `ran round ${message.round} of an attempt twice`);
@@ -136,7 +144,7 @@ export class EcdsaObserver {
     }
     const { bytes, field } = this.#corrupt(message.round === 1 ? ROUND_1 : ROUND_2, message.data);
     // A wrong ψ is detected only when the fragments are combined.
-    if (field !== 'maskShift') this.#corrupted.add(`${to} ${toHex(attempt)}`);
+    if (field !== 'maskShift') this.#corrupted.add(`${to} ${runName(attempt, message.item)}`);
     return seal({ ...message, data: bytes });
   }
 
