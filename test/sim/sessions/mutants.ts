@@ -44,7 +44,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['N1', 'N2'],
-    seed: 39,
+    seed: 47,
   },
   {
     name: 'a paused coordinator finishes its old attempt',
@@ -56,7 +56,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['S6'],
-    seed: 2,
+    seed: 12,
   },
   {
     name: 'echoes are not compared',

@@ -18,7 +18,7 @@ const mutant = (
 });
 
 export const ECDSA_MUTANTS: readonly SessionMutant[] = [
-  mutant('the nonce depends only on the share and the digest', ['N1'], 5, [
+  mutant('the nonce depends only on the share and the digest', ['N1'], 6, [
     'dkls/signer.ts',
     'const nonce = arena.reduce(arena.own(random.bytes(WIDE_BYTES)));',
     'const nonce = arena.mul(share, arena.reduce(this.#parameters.digest));',
@@ -28,7 +28,7 @@ export const ECDSA_MUTANTS: readonly SessionMutant[] = [
     'if (!state.ecdsaRounds.isOpen(slot)) {',
     'if (false) {',
   ]),
-  mutant("a peer's inputs are not checked", ['OT'], 145, [
+  mutant("a peer's inputs are not checked", ['OT'], 173, [
     'dkls/signer.ts',
     'if (!isNonceValid || !isKeyValid)',
     'if (false)',

@@ -58,7 +58,7 @@ export const ITEM_MUTANTS: readonly SessionMutant[] = [
     'await Promise.race(checks.map(({ done }) => done))',
     '(await Promise.all(checks.map(({ done }) => done)))[0]',
   ]),
-  mutant('only the first item of a session yields to another session', ['S6'], 56, [
+  mutant('only the first item of a session yields to another session', ['S6'], 131, [
     'sessions.ts',
     'ruled?.session.applyRuling(',
     'if (ruled?.item.position === 0) ruled.session.applyRuling(',
