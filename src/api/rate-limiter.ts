@@ -3,7 +3,8 @@
  * read. Each sender has one bucket for each operation. The daemon's owner is exempt.
  * @module
  */
-import type { Budget } from '../base/budgets.ts';
+import { BATCH_REQUESTS } from '../base/batches.ts';
+import { API_BUDGETS, type Budget } from '../base/budgets.ts';
 import { BzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
@@ -64,7 +65,11 @@ export class ApiRateLimiter {
       else await this.#chargeAndWait(charged, throttle.bytes, signal);
     }
     request.onTransferred?.((bytes) => this.#meter.chargeMore(account, measureBytes(bytes)));
-    if (request.batch === undefined) await this.#meter.schedule(sender);
+    if (request.batch !== undefined) return;
+    // Signatures and writes that start together share a session or a commit.
+    if (budget === API_BUDGETS.work)
+      await this.#meter.schedule(`work of ${sender}`, BATCH_REQUESTS);
+    else await this.#meter.schedule(sender);
   }
 
   #chargeOrRefuse(account: Account): void {

@@ -72,11 +72,12 @@ export class Meter {
   /**
    * Fair scheduling: yields to the event loop between batches of one sender's requests, in FIFO
    * order.
+   * @param perTurn the size of a batch. It must be the same for all requests of a sender.
    * @returns undefined if the request may start at once.
    */
-  schedule(sender: string): Promise<void> | undefined {
-    const queue = this.#queues.get(sender) ?? this.#open(sender);
-    if (queue.started >= REQUESTS_PER_TURN || queue.waiting.length > 0) {
+  schedule(sender: string, perTurn = REQUESTS_PER_TURN): Promise<void> | undefined {
+    const queue = this.#queues.get(sender) ?? this.#open(sender, perTurn);
+    if (queue.started >= perTurn || queue.waiting.length > 0) {
       return new Promise((resolve) => queue.waiting.push(resolve));
     }
     queue.started++;
@@ -87,10 +88,10 @@ export class Meter {
     return this.#buckets.spend(`${name} ${sender}`, budget.rate, this.#clock.now(), tokens);
   }
 
-  #open(sender: string): SenderQueue {
+  #open(sender: string, perTurn: number): SenderQueue {
     const queue: SenderQueue = { started: 0, waiting: [] };
     const advance = (): void => {
-      const next = queue.waiting.splice(0, REQUESTS_PER_TURN);
+      const next = queue.waiting.splice(0, perTurn);
       queue.started = next.length;
       if (next.length === 0) this.#queues.delete(sender);
       else setImmediate(advance);

@@ -44,6 +44,8 @@ const BEARER = /[0-9a-f]{16}\.[\w-]{43}/g;
  */
 export const redactText = (text: string): string => {
   const short = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}...` : text;
+  // Audit entries consist mostly of hex, in which a search for tokens is slow.
+  if (!short.includes('.') && !short.includes('bzzz1')) return short;
   return short.replaceAll(/bzzz1[A-Za-z0-9_-]{16,}/g, '[invitation]').replaceAll(BEARER, '[token]');
 };
 
