@@ -318,7 +318,7 @@ async function* chunksOf(body: unknown): AsyncGenerator<Uint8Array> {
   yield new TextEncoder().encode(JSON.stringify(body));
 }
 
-const incompleteError = (name: string, cause: unknown): BzzzError =>
+export const incompleteError = (name: string, cause?: unknown): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', `incomplete response from ${name}`, {
     why: 'its response to a batch is malformed, or omits this request',
     details: { sent: true },

@@ -10,7 +10,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
-import { ALONE, Batcher } from './batcher.ts';
+import { ALONE, Batcher, incompleteError } from './batcher.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import { HostPool, type Slot } from './host-pool.ts';
 import { type Flow, LANE_LIMITS, type Lane, type LaneCall, laneOf, MAX_CALLS } from './lanes.ts';
@@ -168,7 +168,8 @@ const RETRY_TOKENS = { max: 32, perCall: 0.1 } as const;
 /** A connection that takes this long to fail has timed out. */
 const SLOW_DIAL_MS = 1_000;
 
-type Attempt<T> = { readonly value: T } | { readonly error: BzzzError };
+type Attempt<T> =
+  { readonly value: T } | { readonly error: BzzzError; readonly isResent?: boolean };
 
 /** The deadlines of a call, on the monotonic clock. */
 interface Deadlines {
@@ -444,6 +445,8 @@ export class Dispatcher {
       const { error } = attempt;
       if (error === ALONE) {
         isAlone = true;
+        // The batch may have run, which a refusal of the call alone must not hide.
+        if (attempt.isResent) errors.push(incompleteError(`${hosts[index]?.name}`));
         left.add(index);
         queueError = this.#queueError(call, flow, index, since);
         continue;
@@ -623,7 +626,7 @@ export class Dispatcher {
       let error = abortError ?? toBzzzError(thrown);
       if (error === ALONE) {
         slot.release();
-        return { error };
+        return { error, isResent };
       }
       const isSlowDial = isDialFailure(error) && clock.now() - since >= SLOW_DIAL_MS;
       if (isSlowDial && liveness.completedAt > since) error = slowDialError(host.name, error);

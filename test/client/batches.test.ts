@@ -12,7 +12,7 @@ import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import { HttpHost } from '../../src/client/node/http-host.ts';
 import { GRACE_MS } from '../../src/client/signatures.ts';
 import { memoryWrites } from '../../src/client/write-store.ts';
-import { type FakeNode, KEY, PEER_A } from '../api/fake-node.ts';
+import { type FakeNode, KEY, PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { signedByTestKey } from '../support/sign-response.ts';
@@ -160,7 +160,7 @@ describe('the route', () => {
 
     it.each([
       ['needs approvals', 1, PEER_A],
-      ['has a holder that cannot read it', 0, 'older'],
+      ['has a connected holder that cannot read it', 0, PEER_B],
     ])('asks for them alone if the key %s', async (_, approvals, holder) => {
       const { h, results } = await start();
       h.node.set('findKey', guarded(approvals, holder));
@@ -184,7 +184,7 @@ describe('the library', () => {
   }
 
   /** @param intercept sees each request before the daemon does. */
-  async function start(count = 1, intercept?: (exchange: Exchange) => void) {
+  async function start(count = 1, intercept?: (exchange: Exchange) => void, options = {}) {
     const hosts = await Promise.all(range(count).map(() => Harness.start()));
     const clock = testClock();
     const endpoints = readEndpoints(
@@ -194,14 +194,11 @@ describe('the library', () => {
     );
     const transports = endpoints.map((endpoint) => new HttpHost(endpoint, { dial }));
     await Promise.all(transports.map((host) => host.connect()));
-    const client = new Client(
-      {},
-      {
-        hosts: transports,
-        ...{ clock, idleClock: clock, random: hostRandom, store: memoryWrites() },
-        defer: setImmediate,
-      },
-    );
+    const client = new Client(options, {
+      hosts: transports,
+      ...{ clock, idleClock: clock, random: hostRandom, store: memoryWrites() },
+      defer: setImmediate,
+    });
     const received: string[] = [];
     const listener = (message: unknown): void => {
       const { method, url = '' } = (message as Exchange).request;
@@ -324,6 +321,30 @@ describe('the library', () => {
     for (const _ of range(2))
       expect(await Promise.all(range(5).map((n) => sign(`${n}`)))).toEqual(Array(5).fill('ok'));
     expect(received.sort()).toEqual(['POST /v1/batch', ...Array(10).fill('POST /v1/sign')]);
+  });
+
+  it('does not call a request unsent if a proxy failed after passing its batch on', async () => {
+    let hasFailed = false;
+    const { client, h } = await start(
+      1,
+      ({ request, response }) => {
+        if (request.url !== '/v1/batch') return;
+        const { writeHead } = response;
+        response.writeHead = ((_: number, headers: OutgoingHttpHeaders) => {
+          hasFailed = true;
+          return writeHead.call(response, 502, headers);
+        }) as typeof writeHead;
+      },
+      { retryAttempts: 0 },
+    );
+    const { put } = h.node;
+    const draining = new BzzzError('DRAINING', 'this host is shutting down', {
+      details: { sent: false },
+    });
+    h.node.set('put', (...args) => (hasFailed ? Promise.reject(draining) : put(...args)));
+    const write = (n: number) => client.put(ADDRESS + n, 'x').catch((error) => error.details.sent);
+    const [, ...batched] = await Promise.all(range(3).map(write));
+    expect(batched).toEqual([true, true]);
   });
 
   it("sends a key's burst to one host, and moves it if that host fails", async () => {

@@ -13,8 +13,8 @@ import { encodeJws } from '../../../src/formats/jws.ts';
 import type { SignResponse } from '../../../src/mpc/api/responses.ts';
 import type { PolicyHook } from '../../../src/mpc/policy/policy-program.ts';
 import { isSigning, openProposal } from '../../../src/mpc/proposal.ts';
-import { packResults } from '../../../src/mpc/protocols/sign/machine/messages.ts';
-import { openResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { packResults, unpackResults } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { checkSignRequest } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import type { SignCall } from '../../../src/mpc/protocols/sign/sign-large.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
@@ -607,6 +607,23 @@ describe('a group', () => {
     expect(sharesOf(b)).toEqual([]);
     expect(await propose(c, b, body)).toBe('accepted');
     expect(await endsOn(b, 'two')).toMatchObject([{ outcome: 'ok', login: 'ops', meta: 'note' }]);
+  });
+
+  it("is audited as new by a signer, whatever session the results' author names", async () => {
+    const { a, b } = await start({ rules: ALL });
+    const { registry, deps } = a.party.kinds.sign.context;
+    const send = registry.send.bind(registry);
+    const relabel = (bytes: Uint8Array) =>
+      signResult(
+        { ...openResult(bytes, clusterId).record, sid: 'a'.repeat(64) as SessionId },
+        deps.signer,
+      );
+    registry.send = (sid, to, message) =>
+      send(sid, to, packResults(unpackResults(message)?.map(relabel) ?? [])[0] ?? message);
+    await burst(a, TEXTS);
+    const [entry] = await endsOn(b, 'one');
+    expect(entry).toMatchObject({ outcome: 'ok' });
+    expect(entry).not.toHaveProperty('cached');
   });
 
   it('cannot list a request twice', async () => {

@@ -181,8 +181,11 @@ export class SessionItem {
   #auditedEnd(outcome: SigningOutcome): AuditedItem {
     const refusal = this.verdict?.error;
     if (refusal !== undefined) return { outcome: 'refused', ...publicRefusal(refusal) };
-    if (outcome.state === 'completed')
-      return { outcome: 'ok', ...(outcome.result.sid !== this.sid && { cached: true }) };
+    if (outcome.state === 'completed') {
+      // A result's author chooses its session id, and must not hide this host's share with it.
+      const isCached = outcome.result.sid !== this.sid && this.#contribution === 'none';
+      return { outcome: 'ok', ...(isCached && { cached: true }) };
+    }
     const { code, message } = this.reason ?? outcome.error;
     return { outcome: 'failed', code, message, culprits: outcome.culprits };
   }

@@ -169,6 +169,7 @@ function startIfReady(context: StepContext, coordination: Coordination): boolean
 const newCoordination = (slot: Slot, items: Items): Coordination => ({
   slot,
   requested: items,
+  decliners: new Set(),
   items,
   request: undefined,
   commitments: new Map(),
@@ -276,9 +277,10 @@ export function onSignerYielded(
   }
   if (declined.length < coordination.items.length) {
     const items = coordination.items.filter((item) => !declined.includes(item));
-    state.coordination = { ...coordination, items };
-    // Each time counts, or a faulty signer could finish one item per timeout.
-    if (++state.yields > MAX_EXCUSED_YIELDS) recordMiss(context, author);
+    const { decliners } = coordination;
+    state.coordination = { ...coordination, items, decliners: new Set(decliners).add(author) };
+    // Each attempt counts, or a faulty signer could finish one item per timeout.
+    if (!decliners.has(author) && ++state.yields > MAX_EXCUSED_YIELDS) recordMiss(context, author);
     state.skipped.add(author);
     return;
   }

@@ -185,6 +185,8 @@ export interface Coordination {
   readonly requested: Items;
   /** Those of them that it may still finish. */
   readonly items: Items;
+  /** The signers that have declined some of the others. */
+  readonly decliners: ReadonlySet<PeerId>;
   /** The signed commitment request, kept for retries. Absent with preprocessed commitments. */
   readonly request: Uint8Array | undefined;
   /** The first valid commitment of each holder, in order of arrival. */
