@@ -7,6 +7,7 @@ import { z } from 'zod';
 import { fromHex } from './bytes.ts';
 import { counted } from './counted.ts';
 import { BzzzError } from './errors.ts';
+import { SET_ENCODING } from './hints.ts';
 import { expectedValueText } from './schema-errors.ts';
 
 export const NO_QUERY = z.strictObject({});
@@ -42,7 +43,9 @@ export function validate<T>(what: string, schema: z.ZodType<T>, value: unknown):
     issue?.code === 'unrecognized_keys'
       ? `unknown ${noun} ${issue.keys.join(', ')}`
       : `expected ${wants}`;
+  const isLongBatch = field === 'requests' && issue?.code === 'too_big';
   throw new BzzzError('BAD_REQUEST', `invalid ${subject}: ${problem}`, {
+    ...(isLongBatch && { hint: `split the list into batches of ${wants}` }),
     details: { field, wants },
   });
 }
@@ -74,6 +77,7 @@ export function decodeField(
   // The text may be secret, so the error has only a position.
   const index = text.search(INVALID_CHARACTER[encoding]);
   throw new BzzzError('BAD_REQUEST', `${name} is not valid ${encoding}`, {
+    ...(name === 'message' && { hint: SET_ENCODING }),
     why:
       index < 0
         ? `the last byte is incomplete after ${counted(text.length, 'character')}`

@@ -5,6 +5,7 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
+import { SET_ENCODING } from '../base/hints.ts';
 import { isEcdsaSuite } from '../threshold/suite-names.ts';
 import { badArgument, bytesOf } from './arguments.ts';
 import { fromHex } from './hex.ts';
@@ -63,7 +64,7 @@ function decodeMessage({ message = '', encoding = 'hex' }: Fields): Uint8Array {
     // The error below names the field.
   }
   throw new BzzzError('BAD_REQUEST', `message is not valid ${String(encoding).slice(0, 20)}`, {
-    hint: 'set "encoding" to hex, base64 or utf8, and omit prefixes such as 0x',
+    hint: SET_ENCODING,
   });
 }
 

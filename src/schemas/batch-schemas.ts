@@ -39,9 +39,12 @@ export const batchLine = z.strictObject({
   body: z.unknown().meta({ description: 'The same as outside a batch' }),
 });
 
+const POSITION = `\\d{1,${String(BATCH_REQUESTS - 1).length}}`;
+const POSITIONS = new RegExp(`^${POSITION}(?:,${POSITION}){0,${BATCH_REQUESTS - 1}}$`);
+
 export const cancelQuery = z.strictObject({
   indexes: z
     .string()
-    .regex(/^\d{1,2}(?:,\d{1,2}){0,63}$/, 'a comma-separated list of positions in `requests`')
+    .regex(POSITIONS, 'a comma-separated list of positions in `requests`')
     .transform((list) => list.split(',').map(Number)),
 });

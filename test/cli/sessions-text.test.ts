@@ -29,6 +29,17 @@ const signing = (id: string, minute: number, state: string): SessionResponse => 
   expiresAt: at(minute + 10),
 });
 
+it('a shared session has its count, and says where to find the outcomes', () => {
+  const { messageHash: _, ...session } = signing('05', 0, 'completed');
+  const items = ['0a', '0b'].map((byte) => ({ messageHash: byte.repeat(32), requestId: byte }));
+  const shared = { ...session, items };
+  expect(sessionsText(context, [shared], called, START)).toContain('sign 2 messages');
+  const text = sessionText(context, shared, called);
+  expect(text).toContain('completed if any of its messages was signed');
+  expect(text).toContain(`bzzz audit --action key.signed --contains ${shared.sessionId} `);
+  expect(sessionText(context, signing('06', 0, 'completed'), called)).not.toContain('bzzz audit');
+});
+
 it('a request takes one line and has the age of its first session', () => {
   const waiting = { ...signing('04', 20, 'ready'), waitingFor: [PEER_B] };
   const earlier = [signing('03', 10, 'expired'), signing('02', 0, 'expired')];

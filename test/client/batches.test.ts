@@ -2,6 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { refuseEmpty } from '../../src/api/core/input-rules.ts';
 import { BATCH_LIMIT_HEADER, BATCH_REQUESTS } from '../../src/base/batches.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Client } from '../../src/client/client.ts';
@@ -110,10 +111,32 @@ describe('the route', () => {
     ]);
   });
 
+  it('suggests an encoding for a message that is not hex', async () => {
+    const { results } = await start();
+    const requests = [signing('', { body: { key: 'release', message: 'hello' } })];
+    expect((await results({ requests }))[0].body.error.try).toContain('set "encoding"');
+  });
+
+  it('exempts only the top-level `requests` from the check for empty fields', () => {
+    expect(() => refuseEmpty('body', { requests: [{ path: '' }] })).not.toThrow();
+    expect(() => refuseEmpty('body', { a: { requests: [''] } })).toThrow('a.requests.0');
+  });
+
+  it('refuses the whole batch if an entry is malformed', async () => {
+    const { h, post } = await start();
+    const requests = [signing('a'), signing('b', { method: undefined })];
+    expect((await post({ requests })).status).toBe(400);
+    expect(h.node.calls).toEqual([]);
+  });
+
   it('refuses a batch without a token, or with too many requests', async () => {
     const { h, post } = await start();
     const requests = range(BATCH_REQUESTS + 1).map((n) => signing(`${n}`));
-    expect((await post({ requests })).status).toBe(400);
+    const refused = await post({ requests });
+    expect([refused.status, await refused.json()]).toMatchObject([
+      400,
+      { error: { try: 'split the list into batches of at most 64 items' } },
+    ]);
     const body = { requests: [signing('a')] };
     expect((await h.call(['POST', '/v1/batch'], undefined, { body })).status).toBe(401);
     expect(h.node.calls).toEqual([]);

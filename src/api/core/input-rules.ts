@@ -15,13 +15,14 @@ const MAY_BE_EMPTY: ReadonlySet<string> = new Set([
 /** Lists that restrict something, and whose default is wider than any empty list. */
 const NEED_ITEMS: ReadonlySet<string> = new Set(['requesters', 'participants', 'challenges']);
 
-function emptyField(value: unknown, name: string): readonly string[] | undefined {
-  if (value === '') return MAY_BE_EMPTY.has(name) ? undefined : [];
+/** @param name is absent for the input as a whole. */
+function emptyField(value: unknown, name?: string): readonly string[] | undefined {
+  if (value === '') return MAY_BE_EMPTY.has(name ?? '') ? undefined : [];
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return undefined;
-  // The requests of a batch are checked one by one, so that each fails alone.
-  if (name === 'requests') return undefined;
-  if (Array.isArray(value) && value.length === 0 && NEED_ITEMS.has(name)) return [];
+  if (Array.isArray(value) && value.length === 0 && NEED_ITEMS.has(name ?? '')) return [];
   for (const [key, inner] of Object.entries(value)) {
+    // The requests of a batch are checked one by one, so that each fails alone.
+    if (name === undefined && key === 'requests') continue;
     const path = emptyField(inner, key);
     if (path !== undefined) return [key, ...path];
   }
@@ -33,7 +34,7 @@ function emptyField(value: unknown, name: string): readonly string[] | undefined
  * @throws BAD_REQUEST that names the first empty field.
  */
 export function refuseEmpty(what: 'query' | 'body', input: unknown): void {
-  const field = emptyField(input, '')?.join('.');
+  const field = emptyField(input)?.join('.');
   if (field === undefined) return;
   const subject = `${what} ${what === 'query' ? 'parameter' : 'field'} ${field}`;
   throw new BzzzError('BAD_REQUEST', `invalid ${subject}: it is empty`, {

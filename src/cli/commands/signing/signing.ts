@@ -404,7 +404,9 @@ export function addSigning(program: Command, act: Act): void {
       `
 Except for raw, new signature files have mode 0644. The command asks before it overwrites
 anything but a signature. In a script it fails instead.
-Without --out, the signature of a message from stdin is printed.`,
+Without --out, the signature of a message from stdin is printed.
+The command signs one message. For a list, use the library or POST /v1/batch:
+see docs/how-to/build-an-application.md#sign-many-messages.`,
     )
     .action(
       act<SignOptions>((context, options, [name = '', dash]) => sign(context, name, dash, options)),

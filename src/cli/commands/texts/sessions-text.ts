@@ -22,11 +22,12 @@ type Row = readonly [string, string];
 /** Labels for kinds of session. Any other kind is shown by its name. */
 const KINDS: Readonly<Record<string, string>> = { keygen: 'key generation', decrypt: 'decryption' };
 
-/** Describes the kind of session. For a signature, adds a prefix of the message hash. */
-function kindText({ kind, refresh, change, messageHash }: ShownSession): string {
+/** Describes the kind of session. For signing, adds a prefix of the message hash, or the count. */
+function kindText({ kind, refresh, change, messageHash, items }: ShownSession): string {
   if (refresh === true) return 'refresh';
   if (change !== undefined) return change.after === null ? 'retirement' : 'key change';
   const label = KINDS[kind] ?? kind;
+  if (items !== undefined) return `${label} ${counted(items.length, 'message')}`;
   return messageHash === undefined ? label : `${label} ${messageHash.slice(0, 8)}`;
 }
 
@@ -157,6 +158,7 @@ export const sessionText = (
     ['session', s.sessionId],
     ['type', kindText(s)],
     ['state', stateText(s)],
+    ...(s.items === undefined ? [] : outcomeRows(s)),
     ...row('key', s.key),
     ...row('key id', s.keyId),
     ...row('purpose', s.purpose === '' ? undefined : s.purpose),
@@ -229,6 +231,15 @@ const row = (name: string, text: string | undefined): readonly Row[] =>
 
 const sizeText = ({ approval }: ShownSession): string =>
   approval?.messageSize ? `, ${counted(approval.messageSize, 'byte')}` : '';
+
+/** A session does not store the outcomes of its items. The default limit would omit some of them. */
+const outcomeRows = ({ sessionId }: ShownSession): readonly Row[] => [
+  [
+    'outcomes',
+    'a session is completed if any of its messages was signed; to see each outcome, run',
+  ],
+  ['', `bzzz audit --action key.signed --contains ${sessionId} --limit 1000 --full`],
+];
 
 const itemText = ({
   messageHash,
