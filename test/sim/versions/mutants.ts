@@ -109,8 +109,8 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: STORE,
-        snippet: 'await commit({ sync: true, immediate: true });',
-        replacement: 'await commit();',
+        snippet: 'commit({ sync: true, immediate: true })',
+        replacement: 'commit()',
       },
     ],
     expects: ['A2', 'A8'],

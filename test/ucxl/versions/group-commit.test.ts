@@ -8,6 +8,7 @@ import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { openStore } from '../../../src/storage/store.ts';
+import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
 import { MAX_PUSH_VERSIONS } from '../../../src/ucxl/versions/sync/pusher.ts';
 import {
@@ -208,6 +209,27 @@ it.each([false, true])('usage is right after a failed commit (on disk: %s)', asy
   const stored = isOnDisk ? 3 : 1;
   expect([host.store.end, await host.contents.has(pinOf('1'))]).toEqual([stored, isOnDisk]);
   await expectUsage(host, stored * (1 + 256));
+});
+
+it.each([false, true])('A12: reads see a commit once the disk does (fails: %s)', async (fails) => {
+  const disk = memoryKeyValue();
+  let commit: KeyValue['batch'] = (ops) => disk.batch(ops);
+  const host = await new TestLan().add('a', { kv: { ...disk, batch: (ops) => commit(ops) } });
+  const seen: (number | undefined)[] = [];
+  const read = async (): Promise<void> => {
+    seen.push((await host.store.latest(parseSeries(PAGE)))?.seq);
+  };
+  await putText(host, 'one');
+  await read();
+  commit = async (ops) => {
+    await read();
+    await disk.batch(ops);
+    await read();
+    if (fails) throw new BzzzError('DISK_FAILED', 'the disk is full');
+  };
+  await Promise.allSettled([putText(host, 'two')]);
+  await read();
+  expect(seen).toEqual([1, 1, 2, 2]);
 });
 
 it.each(times(3))('pruning never takes the content of a concurrent write (%i)', async (turns) => {

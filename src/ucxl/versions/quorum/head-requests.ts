@@ -1,9 +1,5 @@
 /**
- * Request batching for quorum reads, like that of etcd's ReadIndex: the reads that are waiting to ask
- * a peer for the heads of their addresses share one request.
- *
- * A read joins only a request that has not been sent. The response to an earlier one could lack a
- * write that was acknowledged just before the read began (invariant A12).
+ * Asks peers for the heads of several addresses, with one request to each peer.
  * @module
  */
 import type { PeerId, VersionId } from '../../../base/brands.ts';
@@ -22,44 +18,55 @@ import {
   type WithStatus,
 } from '../sync/wire.ts';
 
-export interface HeadRequestsDeps {
-  readonly direct: Pick<Direct, 'request'>;
-  /** Yields to the event loop. */
-  readonly nextTurn: () => Promise<void>;
-}
-
 /** The heads that a peer has at one address. */
 export interface Heads extends WithStatus {
   readonly ids: readonly VersionId[];
-}
-
-interface Batch {
-  /** The position of each address in the request. */
-  readonly positions: Map<string, number>;
-  bytes: number;
-  readonly response: Promise<ListResponse>;
 }
 
 /** The encoded size of a request without its addresses, and of an address without its text. */
 const OVERHEAD_BYTES = { request: 64, address: 3 };
 
 export class HeadRequests {
-  readonly #deps: HeadRequestsDeps;
-  /** For each peer, the request that has not been sent yet. */
-  readonly #open = new Map<PeerId, Batch>();
-  #inFlight = 0;
+  readonly #direct: Pick<Direct, 'request'>;
+  /** The position of each address in the request. */
+  readonly #positions = new Map<string, number>();
+  readonly #responses = new Map<PeerId, Promise<ListResponse>>();
+  #bytes = OVERHEAD_BYTES.request;
 
-  constructor(deps: HeadRequestsDeps) {
-    this.#deps = deps;
+  constructor(direct: Pick<Direct, 'request'>) {
+    this.#direct = direct;
   }
 
-  /** @throws the errors of `Direct.request`; BAD_MESSAGE. */
+  /** Call it only before the first request. @returns false if the request is full. */
+  add(at: string): boolean {
+    if (this.#positions.has(at)) return true;
+    const bytes = this.#bytes + OVERHEAD_BYTES.address + at.length;
+    if (this.#positions.size === MAX_LIST_ADDRESSES || bytes > MAX_LIST_REQUEST_BYTES) return false;
+    this.#positions.set(at, this.#positions.size);
+    this.#bytes = bytes;
+    return true;
+  }
+
+  /** Sends the request, unless the peer has been asked. @throws the errors of `Direct.request`; BAD_MESSAGE. */
+  all(peer: PeerId): Promise<ListResponse> {
+    return this.#responses.getOrInsertComputed(peer, () => {
+      const [at = '', ...others] = this.#positions.keys();
+      return this.#send(peer, others.length === 0 ? { at } : { addresses: [at, ...others] });
+    });
+  }
+
+  /** Returns undefined if the response to `all` has left out the address. */
+  headsIn({ ids, heads }: ListResponse, at: string): readonly VersionId[] | undefined {
+    if (this.#positions.size === 1) return ids.slice(0, MAX_HEADS);
+    return heads?.[this.#positions.get(at) ?? -1] ?? undefined;
+  }
+
+  /** Like `all`, for one of the addresses. */
   async latest(peer: PeerId, at: string): Promise<Heads> {
-    const { positions, response } = this.#join(peer, at);
-    const { ids, heads, status } = await response;
-    const listed = positions.size === 1 ? ids : heads?.[positions.get(at) ?? 0];
-    // If the peer has left out an address, a request of its own gets the heads or the error.
-    if (listed) return { ids: listed.slice(0, MAX_HEADS), status };
+    const response = await this.all(peer);
+    const ids = this.headsIn(response, at);
+    if (ids) return { ids, status: response.status };
+    // A request of its own gets the heads or the error.
     const alone = await this.#send(peer, { at });
     return { ids: alone.ids.slice(0, MAX_HEADS), status: alone.status };
   }
@@ -70,44 +77,10 @@ export class HeadRequests {
     return { ids: ids.slice(0, MAX_HEADS + MAX_COPIES), status };
   }
 
-  #join(peer: PeerId, at: string): Batch {
-    const open = this.#open.get(peer);
-    if (open?.positions.has(at)) return open;
-    const bytes = OVERHEAD_BYTES.address + at.length;
-    const fits =
-      open !== undefined &&
-      open.positions.size < MAX_LIST_ADDRESSES &&
-      open.bytes + bytes <= MAX_LIST_REQUEST_BYTES;
-    const batch = fits ? open : this.#begin(peer);
-    batch.positions.set(at, batch.positions.size);
-    batch.bytes += bytes;
-    return batch;
-  }
-
-  #begin(peer: PeerId): Batch {
-    const positions = new Map<string, number>();
-    // A lone read does not wait. Reads that began together still share its request.
-    const filled = this.#inFlight > 0 ? this.#deps.nextTurn() : Promise.resolve();
-    const response = filled.then(() => {
-      if (this.#open.get(peer) === batch) this.#open.delete(peer);
-      const [at = '', ...others] = positions.keys();
-      return this.#send(peer, others.length === 0 ? { at } : { addresses: [at, ...others] });
-    });
-    const batch = { positions, bytes: OVERHEAD_BYTES.request, response };
-    this.#open.set(peer, batch);
-    return batch;
-  }
-
   async #send(peer: PeerId, fields: Partial<ListRequest>): Promise<ListResponse> {
     const body = encodeListRequest({ bytes: [], after: null, ...fields });
-    this.#inFlight++;
-    try {
-      const { direct } = this.#deps;
-      return decodeListResponse(
-        await direct.request(peer, TOPICS.ids, body, LIMITS.directRequestMs),
-      );
-    } finally {
-      this.#inFlight--;
-    }
+    return decodeListResponse(
+      await this.#direct.request(peer, TOPICS.ids, body, LIMITS.directRequestMs),
+    );
   }
 }

@@ -8,8 +8,9 @@
  *
  * Requests are hedged. A read asks only the peers that completed the previous one, and turns to
  * the others if one of those fails, or takes several times as long as recent reads did.
- * Concurrent reads share their requests (head-requests.ts), but each counts its own quorum, so an
- * address whose versions are missing delays no other.
+ *
+ * Concurrent reads share one round to the quorum, as with etcd's ReadIndex. An address leaves the
+ * round if a peer lists a version that is missing here, so that its backfill delays no other.
  * @module
  */
 import type { PeerId, VersionId } from '../../../base/brands.ts';
@@ -25,14 +26,14 @@ import {
 } from '../../../roster/quorums.ts';
 import type { VersionStore } from '../store/store.ts';
 import type { SyncDeps } from '../sync/sync-client.ts';
-import type { WithStatus } from '../sync/wire.ts';
-import { HeadRequests, type HeadRequestsDeps, type Heads } from './head-requests.ts';
+import type { ListResponse, WithStatus } from '../sync/wire.ts';
+import { HeadRequests, type Heads } from './head-requests.ts';
 
-export interface QuorumReaderDeps
-  extends Pick<SyncDeps, 'clock' | 'log' | 'direct' | 'speed'>,
-    Pick<HeadRequestsDeps, 'nextTurn'> {
+export interface QuorumReaderDeps extends Pick<SyncDeps, 'clock' | 'log' | 'direct' | 'speed'> {
+  /** Yields to the event loop. */
+  readonly nextTurn: () => Promise<void>;
   readonly self: PeerId;
-  readonly store: Pick<VersionStore, 'has'>;
+  readonly store: Pick<VersionStore, 'has' | 'hasAt'>;
   readonly roster: () => Configurations;
   readonly status: () => SyncStatus;
   /** See `CatchUp.backfillFrom`. */
@@ -72,6 +73,12 @@ export interface Gathered<R> extends Majorities {
  */
 export type ReadScope = 'latest' | 'history';
 
+interface Round {
+  readonly requests: HeadRequests;
+  /** By address, the reads that have not left the round. */
+  readonly reads: Map<string, PromiseWithResolvers<ReadResult>>;
+}
+
 const TIMEOUT_MS = LIMITS.directRequestMs;
 /** The delay before hedging, as a multiple of the average duration of a read, and its limits. */
 const HEDGE = { factor: 3, minMs: 10, maxMs: 100 };
@@ -91,30 +98,101 @@ const OPTIONAL_VOTERS_MS = 1_000;
 
 export class QuorumReader {
   readonly #deps: QuorumReaderDeps;
-  readonly #requests: HeadRequests;
+  /** The round that new reads join, for each value of `votersWaitMs`. */
+  readonly #open = new Map<number, Round>();
+  /** Resolves when the open rounds start. They start together, so that their requests share a packet. */
+  #starting: Promise<void> | undefined;
+  #running = 0;
   /** The hosts that completed the last read. */
   #fastest: ReadonlySet<PeerId> = new Set();
   #averageMs = 0;
 
   constructor(deps: QuorumReaderDeps) {
     this.#deps = deps;
-    this.#requests = new HeadRequests(deps);
   }
 
   /** Resolves when both majorities have responded, when no more peers can, or after 5 s. */
   read(at: string, scope: ReadScope = 'latest'): Promise<ReadResult> {
-    return this.#read(at, scope, TIMEOUT_MS);
+    if (scope === 'latest') return this.#join(at, TIMEOUT_MS);
+    const requests = new HeadRequests(this.#deps.direct);
+    return this.#readAlone((peer) => requests.withCopies(peer, at));
   }
 
   /** Like `read`, for a caller that continues without a majority of the voters. */
   readMembers(at: string): Promise<ReadResult> {
-    return this.#read(at, 'latest', OPTIONAL_VOTERS_MS);
+    return this.#join(at, OPTIONAL_VOTERS_MS);
   }
 
-  async #read(at: string, scope: ReadScope, votersWaitMs: number): Promise<ReadResult> {
+  #join(at: string, votersWaitMs: number): Promise<ReadResult> {
+    let round = this.#open.get(votersWaitMs);
+    if (!round?.requests.add(at)) {
+      round = { requests: new HeadRequests(this.#deps.direct), reads: new Map() };
+      round.requests.add(at);
+      this.#open.set(votersWaitMs, round);
+      void this.#run(round, votersWaitMs);
+    }
+    return round.reads.getOrInsertComputed(at, () => Promise.withResolvers()).promise;
+  }
+
+  async #run({ requests, reads }: Round, votersWaitMs: number): Promise<void> {
+    const { clock, nextTurn, store } = this.#deps;
+    // A lone read does not wait. Reads that began together still share its round.
+    this.#starting ??= (this.#running > 0 ? nextTurn() : Promise.resolve()).then(() => {
+      this.#starting = undefined;
+      // A response could lack a write that was acknowledged just before a later read began (A12).
+      this.#open.clear();
+    });
+    await this.#starting;
+    this.#running++;
+    const startMs = clock.now();
+    const fetch = async (peer: PeerId): Promise<ListResponse> => {
+      const response = await requests.all(peer);
+      for (const [at, { resolve }] of reads) {
+        const ids = requests.headsIn(response, at);
+        // After an error, the read of this address reports it.
+        if (ids && (await store.hasAt(at, ids).catch(() => false))) continue;
+        if (reads.delete(at))
+          resolve(this.#readAlone((one) => requests.latest(one, at), votersWaitMs, startMs));
+      }
+      return response;
+    };
+    try {
+      const { ofMembers, ofVoters, respondersWith } = await this.gather(
+        (peer) => this.#unlessFailed(peer, fetch(peer)),
+        votersWaitMs,
+      );
+      for (const [at, { resolve }] of reads) {
+        const holdersOf = (id: VersionId) =>
+          respondersWith((response) => requests.headsIn(response, at)?.includes(id) === true);
+        resolve({ ofMembers, ofVoters, holdersOf });
+      }
+    } catch (thrown) {
+      for (const { reject } of reads.values()) reject(thrown);
+    }
+    reads.clear();
+    this.#running--;
+  }
+
+  /** Counts a quorum for one address. A peer counts once all of its heads are stored here. */
+  async #readAlone(
+    headsOf: (peer: PeerId) => Promise<Heads>,
+    votersWaitMs?: number,
+    startMs?: number,
+  ): Promise<ReadResult> {
+    const { store, backfill } = this.#deps;
     const spaceErrors: BzzzError[] = [];
-    const fetch = (peer: PeerId) => this.#fetch(peer, at, scope, spaceErrors);
-    const { respondersWith, ...reached } = await this.gather(fetch, votersWaitMs);
+    const fetch = async (peer: PeerId): Promise<Heads | undefined> => {
+      const heads = await headsOf(peer);
+      if (await hasAll(store, heads.ids)) return heads;
+      const spaceError = await backfill(peer, heads.ids, TIMEOUT_MS);
+      if (spaceError !== undefined) spaceErrors.push(spaceError);
+      return (await hasAll(store, heads.ids)) ? heads : undefined;
+    };
+    const { respondersWith, ...reached } = await this.gather(
+      (peer) => this.#unlessFailed(peer, fetch(peer)),
+      votersWaitMs,
+      startMs,
+    );
     const holdersOf = (id: VersionId) => respondersWith(({ ids }) => ids.includes(id));
     return { ...reached, holdersOf, spaceError: spaceErrors[0] };
   }
@@ -126,9 +204,9 @@ export class QuorumReader {
   async gather<R extends WithStatus>(
     fetch: (peer: PeerId) => Promise<R | undefined>,
     votersWaitMs: number = TIMEOUT_MS,
+    startMs: number = this.#deps.clock.now(),
   ): Promise<Gathered<R>> {
     const { self, roster, status, clock, direct, speed, hasCaughtUp, isConnecting } = this.#deps;
-    const startMs = clock.now();
     const hedgeMs = Math.min(HEDGE.maxMs, Math.max(HEDGE.minMs, HEDGE.factor * this.#averageMs));
     const synced = new Map<PeerId, SyncStatus>();
     const responses = new Map<PeerId, R>();
@@ -193,24 +271,12 @@ export class QuorumReader {
     };
   }
 
-  /** @returns the peer's response, if all of its heads are now stored here. */
-  async #fetch(
-    peer: PeerId,
-    at: string,
-    scope: ReadScope,
-    spaceErrors: BzzzError[],
-  ): Promise<Heads | undefined> {
-    const { store, backfill, log } = this.#deps;
-    try {
-      const heads = await this.#requests[scope === 'history' ? 'withCopies' : 'latest'](peer, at);
-      if (await hasAll(store, heads.ids)) return heads;
-      const spaceError = await backfill(peer, heads.ids, TIMEOUT_MS);
-      if (spaceError !== undefined) spaceErrors.push(spaceError);
-      return (await hasAll(store, heads.ids)) ? heads : undefined;
-    } catch (thrown) {
+  #unlessFailed<R>(peer: PeerId, response: Promise<R>): Promise<R | undefined> {
+    return response.catch((thrown: unknown) => {
+      const { log } = this.#deps;
       log.debug({ peer, error: errorText(thrown) }, 'failed to query host for its versions');
       return undefined;
-    }
+    });
   }
 }
 

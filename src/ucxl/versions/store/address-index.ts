@@ -4,6 +4,7 @@
  * @module
  */
 import { z } from 'zod';
+import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { VersionId } from '../../../base/brands.ts';
 import { decode, encode, field } from '../../../base/codec.ts';
 import type { KeyValue } from '../../../base/ports.ts';
@@ -62,6 +63,45 @@ export async function loadLatest(
   const key = rowKeys.address(address);
   const row = (await rows.get(key)) ?? (await rows.get(rowKeys.deleted(key)));
   return row && readLatestRow(row);
+}
+
+const CACHED_ADDRESSES = 4_096;
+
+/**
+ * A read-through cache of `loadLatest`. It is never behind the database, where a commit can be
+ * visible before it resolves, and even if it fails. A consistent read relies on that (invariant A12).
+ */
+export class LatestCache {
+  readonly #kv: Pick<KeyValue, 'get'>;
+  readonly #entries = new BoundedMap<string, Promise<LatestEntry | undefined>>(CACHED_ADDRESSES);
+  /** The keys of the running or failed commits, which bypass the cache. */
+  readonly #changing = new Set<string>();
+
+  constructor(kv: Pick<KeyValue, 'get'>) {
+    this.#kv = kv;
+  }
+
+  get(address: Address): Promise<LatestEntry | undefined> {
+    const key = rowKeys.address(address);
+    const cached = this.#entries.get(key);
+    if (cached !== undefined) return cached;
+    const entry = loadLatest(this.#kv, address);
+    if (!this.#changing.has(key)) this.#entries.set(key, entry);
+    // The caller gets the error.
+    entry.catch(() => this.#entries.delete(key));
+    return entry;
+  }
+
+  /** Every commit that can change the index must run through this method, one at a time. */
+  async invalidating(batch: WriteBatch, commit: () => Promise<void>): Promise<void> {
+    for (const { key } of batch.ops) {
+      if (!key.startsWith('a/')) continue;
+      this.#entries.delete(key);
+      this.#changing.add(key);
+    }
+    await commit();
+    this.#changing.clear();
+  }
 }
 
 /**

@@ -26,7 +26,7 @@ import { DEFAULT_QUOTAS } from '../../../dht/capacity.ts';
 import type { Room } from '../../../dht/peer-space.ts';
 import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
-import { type LatestEntry, loadLatest, readLatestRow, type Totals } from './address-index.ts';
+import { LatestCache, type LatestEntry, readLatestRow, type Totals } from './address-index.ts';
 import { type Admission, type AdmissionContext, admit, tryParseAddress } from './admission.ts';
 import type { Commit, ContentBatch, ContentStore } from './content-store.ts';
 import { CounterChanges, type Counters, loadCounters } from './counters.ts';
@@ -137,6 +137,7 @@ export class VersionStore {
   readonly drops: Drops;
   readonly #deps: VersionStoreDeps;
   readonly #incarnations: readonly Incarnation[];
+  readonly #latest: LatestCache;
   #counters: Counters;
   #duplicates: Duplicates;
   #recent = new BoundedMap<VersionId, Version>(RECENT_CACHE_SIZE);
@@ -169,6 +170,7 @@ export class VersionStore {
     const { kv, clusterId, nextTurn } = deps;
     this.drops = new Drops({ kv, now, nextTurn, store: this, edit: (work) => this.#edit(work) });
     this.#deps = deps;
+    this.#latest = new LatestCache(kv);
     this.#gaps = new GapReports({ kv, clusterId, openedAt: counters.end, store: this });
     this.gate = new DiskGate(deps.reserve);
     this.#incarnations = incarnations;
@@ -510,7 +512,7 @@ export class VersionStore {
       histories.write();
       counters.writeTo(batch);
       this.#needsReload = true;
-      await commit();
+      await this.#latest.invalidating(batch, commit);
       this.#needsReload = false;
       counters.apply();
       done();
@@ -620,7 +622,7 @@ export class VersionStore {
     if (batch.isEmpty) return admissions;
     histories.write();
     changes.writeTo(batch);
-    await commit({ sync: true, immediate: true });
+    await this.#latest.invalidating(batch, () => commit({ sync: true, immediate: true }));
     changes.apply();
     for (const effect of effects) effect();
     return admissions;
@@ -736,7 +738,7 @@ export class VersionStore {
 
   /** Returns the index entry for the latest version of an address. */
   latest(address: Address): Promise<LatestEntry | undefined> {
-    return loadLatest(this.#deps.kv, address);
+    return this.#latest.get(address);
   }
 
   /**
@@ -861,6 +863,14 @@ export class VersionStore {
     if (this.#corrupt.has(id)) return false;
     if (await this.isLive(id)) return true;
     return this.hasFloors && (await this.#deps.kv.get(rowKeys.dropped(id))) !== undefined;
+  }
+
+  /** Like `has`, for versions of one address. The cached index answers for the latest one. */
+  async hasAt(at: string, ids: readonly VersionId[]): Promise<boolean> {
+    const latest = await this.latest(parseSeries(at));
+    for (const id of ids)
+      if (id === latest?.id ? this.#corrupt.has(id) : !(await this.has(id))) return false;
+    return true;
   }
 
   /** Whether a version is stored and not dropped. */
