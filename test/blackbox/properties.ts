@@ -56,7 +56,7 @@ export const PROPERTIES: Readonly<Record<string, Property>> = {
   'signature-stable': { check: signatures.signatureStable, invariants: ['S6'] },
   'signature-resolves': { check: signatures.signatureResolves, invariants: [] },
   'signatures-converge': { check: signatures.signaturesConverge, invariants: ['S6'] },
-  'signing-available': { check: signatures.signingAvailable, invariants: ['S3'] },
+  'signing-available': { check: signatures.signingAvailable, invariants: ['S3', 'S7'] },
   'rules-enforced': { check: signatures.rulesEnforced, invariants: [] },
   'sessions-end': { check: signatures.sessionsEnd, invariants: ['S1', 'S4'] },
   'no-blame': { check: signatures.noBlame, invariants: ['S5'] },

@@ -142,27 +142,27 @@ describe('the agent', () => {
     other.socket.destroy();
   });
 
-  it('queues a signature while the event loop lags and another one is running', async () => {
+  it('queues a signature while the event loop lags and many other requests are running', async () => {
     let started = 0;
     sign = () => {
       started++;
       return new Promise(() => {});
     };
-    const [first, second] = [new Client(), new Client()];
+    const second = new Client();
     await second.request(LIST);
-    first.socket.write(encodeFrame(signing(login())));
-    await expect.poll(() => started).toBe(1);
+    const others = Array.from({ length: 100 }, () => new Client());
+    for (const { socket } of others) socket.write(encodeFrame(signing(login())));
+    await expect.poll(() => started).toBe(others.length);
 
     second.socket.write(encodeFrame(signing(fileHash())));
     const blocker = new Int32Array(new SharedArrayBuffer(4));
-    for (let turn = 0; turn < 10; turn++) {
-      Atomics.wait(blocker, 0, 0, 60);
+    for (let turn = 0; turn < 5; turn++) {
+      Atomics.wait(blocker, 0, 0, 400);
       await nextTurn();
     }
-    expect(started).toBe(1);
-    await expect.poll(() => started, { timeout: 10_000 }).toBe(2);
-    first.socket.destroy();
-    second.socket.destroy();
+    expect(started).toBe(others.length);
+    await expect.poll(() => started, { timeout: 10_000 }).toBe(others.length + 1);
+    for (const { socket } of [...others, second]) socket.destroy();
   });
 
   it('marks a cached signature in the audit log', async () => {

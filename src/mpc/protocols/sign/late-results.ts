@@ -3,7 +3,7 @@
  * it, and its replies to a coordinator that has missed the end.
  * @module
  */
-import type { PeerId } from '../../../base/brands.ts';
+import type { PeerId, RequestId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { summaryOf } from '../../../formats/parse-message.ts';
@@ -155,18 +155,15 @@ export async function respondLate(
   const opened = tryRead(() => openMessage(sid, message, { clusterId, open: openEnvelope }));
   if (opened?.author !== from || !isCoordinatorRequest(opened.message)) return;
   const key = deps.keyring.byId(proposal.keyId)?.key;
-  if (from !== proposal.proposer && !deps.sessions.get(sid)?.parties.includes(from)) return;
+  const isInvolved = from === proposal.proposer || deps.sessions.get(sid)?.parties.includes(from);
   // A request that needs a user's permission gets an earlier signature only if it was admitted, and
   // so does one for a key that must be converted. Of several items, this host may have refused some.
   const isRestricted = hasFlag(proposal, 'user') || key?.guard || (key && needsConversion(key));
   const wasAdmitted = deps.sessions.get(sid)?.participating && proposal.items.length === 1;
   const mayReuse = !proposal.fresh && (!isRestricted || wasAdmitted);
-  const found = await Promise.all(
-    requestIdsOf(proposal).map(
-      async (id) =>
-        results.ofSession(sid, id, from) ?? (mayReuse ? await results.stored(id) : undefined),
-    ),
-  );
+  const resultOf = async (id: RequestId): Promise<Uint8Array | undefined> =>
+    results.ofSession(sid, id, from) ?? (mayReuse ? await results.stored(id) : undefined);
+  const found = isInvolved ? await Promise.all(requestIdsOf(proposal).map(resultOf)) : [undefined];
   // These are unverified, and one false record must not make the coordinator drop the others.
   const records = found.filter((record) => record !== undefined);
   for (const packed of records.flatMap((record) => packResults([record])))
