@@ -127,7 +127,8 @@ export class ItemLedger {
     for (const item of all.filter(({ position }) => positions.includes(position))) {
       if (message.kind === 'refuse') this.#onRefuse(process, item, message.rule);
       else if (message.kind === 'cancel') this.#onCancel(process, item, message.reason);
-      else if (message.kind !== 'abort') this.#onContribution(process, item, message.kind);
+      else if (message.kind !== 'abort' && message.kind !== 'blame')
+        this.#onContribution(process, item, message.kind);
     }
   }
 
