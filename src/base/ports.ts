@@ -121,7 +121,7 @@ export interface Direct {
   /**
    * Calls `listener` when the first stream to a member opens, and immediately when the last one
    * closes. The kernel closes the sockets of a killed process, so this detects a crash without a
-   * timeout.
+   * timeout. A restart is always reported as a close and an open.
    */
   onPeer(listener: (peer: PeerId, live: boolean) => void): Cancel;
 }

@@ -261,6 +261,24 @@ describe('a member that violates the protocol', () => {
     expect(ada.network.direct.counters.faults).toBe(2);
   });
 
+  it('is reported as down and up again if it restarts without closing its stream', async () => {
+    const ada = await lab.start('ada', chain);
+    const { direct } = ada.network;
+    const events: [boolean, number][] = [];
+    direct.onPeer((_, live) => events.push([live, direct.connected().length]));
+    const host = await rogue();
+    (await rawStream(host, ada, directOf(ada))).send(hello(7, 1));
+    await until('it is up', () => events.length === 1);
+    const second = await rawStream(host, ada, directOf(ada));
+    second.send(hello(8, 2));
+    await until('it is up again', () => events.length === 3);
+    expect(events).toEqual([
+      [true, 1],
+      [false, 0],
+      [true, 1],
+    ]);
+  });
+
   it('is disconnected after repeated violations', async () => {
     const ada = await lab.start('ada', chain);
     const host = await rogue();

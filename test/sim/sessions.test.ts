@@ -58,6 +58,14 @@ it.for([
   expect(code, output).toBe(0);
 });
 
+it.for([
+  ['a copy of a holder repeats the numbers of its nonces', '4497'],
+  ["a result's author restarts before its power failure is noticed", '762'],
+] as const)('keeps the invariants during bursts if %s', async ([, seed]) => {
+  const { code, output } = await simulate('sessions', ['--seeds', '1', '--from', seed]);
+  expect(code, output).toBe(0);
+});
+
 it('does not fork a key if operators ask for two reshares at once', async () => {
   const flags = ['--ecdsa', ...ONE_SEED, '1435468039', '--trace'];
   const { code, output } = await simulate('sessions', flags);

@@ -475,6 +475,11 @@ export class DirectChannel {
    * had received but not answered.
    */
   #onRestart(instance: Uint8Array): void {
+    // A host that lost power has not closed its stream. Listeners must still learn that it was down.
+    if (this.#current !== undefined) {
+      this.#current = undefined;
+      this.#deps.onLiveChange(false);
+    }
     for (const other of [...this.#links]) {
       if (other.instance !== undefined && !equalBytes(other.instance, instance)) {
         other.abort(

@@ -32,6 +32,8 @@ interface InFlight {
 
 const REPLAY_BUFFER = 150;
 
+const pairOf = (a: Host, b: Host): string => `${a.name} ${b.name}`;
+
 export class Network extends LinkModel<Host> {
   /** Recently sent frames, oldest first, for replay faults. */
   readonly frames: Sent[] = [];
@@ -40,6 +42,8 @@ export class Network extends LinkModel<Host> {
   #inFlight: InFlight[] = [];
   /** When the latest message between two peers arrives, in each direction. */
   readonly #arrivals = new Map<string, number>();
+  /** The streams whose first host has died without the second noticing. */
+  readonly #stale = new Set<string>();
 
   constructor(world: Cluster) {
     super(world);
@@ -83,9 +87,13 @@ export class Network extends LinkModel<Host> {
   #connect(a: Host, b: Host, after: number): void {
     this.#world.at(after, () => {
       if (!a.up || !b.up || !this.passes(a, b)) return;
+      const hasRestarted = [this.#stale.delete(pairOf(a, b)), this.#stale.delete(pairOf(b, a))];
       if (!this.isOpen(a, b)) {
         this.setOpen(a, b, true);
         this.#notify(a, b, true);
+      } else {
+        if (hasRestarted[0]) this.#notifyRestart(b, a);
+        if (hasRestarted[1]) this.#notifyRestart(a, b);
       }
       this.#world.records.sync(a, b);
       this.#flush();
@@ -105,10 +113,17 @@ export class Network extends LinkModel<Host> {
     }
   }
 
+  #notifyRestart({ process }: Host, restarted: Host): void {
+    process?.later(0, () => {
+      for (const live of [false, true]) process.endpoint.notifyPeer(restarted.id, live);
+    });
+  }
+
   /** Closes a dead process's streams. If `noticed` is false, its peers still consider them open. */
   died(host: Host, noticed: boolean): void {
     for (const other of this.#world.machines) {
       if (other !== host && noticed) this.disconnect(host, other);
+      else this.#stale.add(pairOf(host, other));
     }
   }
 
