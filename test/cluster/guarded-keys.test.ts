@@ -5,13 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { z } from 'zod';
 import { parseLink } from '../../src/access/link.ts';
 import { type Subject, signStatement } from '../../src/access/statements.ts';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
+import { decode } from '../../src/base/codec.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { decryptRpc } from '../../src/mpc/protocols/decrypt/wire.ts';
-import { TOPICS, wire } from '../../src/mpc/runtime/wire.ts';
+import { evidenceSchema } from '../../src/mpc/runtime/users.ts';
+import { DETAILS_BYTES, TOPICS, wire } from '../../src/mpc/runtime/wire.ts';
 import { parseCiphertext } from '../../src/threshold/decrypt/tdh2.ts';
 import { loginKeyOf } from '../access/support.ts';
 import { clientOf } from '../auth/user-client.ts';
@@ -145,7 +148,13 @@ it('G1: signs nothing for a modified holder that users did not request through i
 
   await (await logIn(honest[0])).sign('overheard');
   const proposals = (await received(TOPICS.propose)).map((body) => wire.readPropose(body));
-  for (const { evidence: overheard } of proposals)
+  const statements = proposals.flatMap(
+    ({ details }) =>
+      decode('details', z.object({ evidence: z.array(evidenceSchema) }), details!, DETAILS_BYTES)
+        .evidence,
+  );
+  expect(statements).not.toEqual([]);
+  for (const overheard of statements)
     await expect(sign('overheard', { requestedBy, evidence: overheard })).rejects.toEqual(
       refusedBy('evidence'),
     );
@@ -156,7 +165,7 @@ it('G1: signs nothing for a modified holder that users did not request through i
   for (const { peerId } of honest) {
     for (const body of proposals.flatMap((one) => [
       one,
-      { ...one, message: utf8Bytes('forged') },
+      { ...one, messages: [utf8Bytes('forged')] },
     ])) {
       const response = await command(
         'request',

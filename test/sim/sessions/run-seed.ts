@@ -362,16 +362,18 @@ async function checkSameSignature(
   message: Uint8Array,
   settledAt: number,
 ): Promise<void> {
-  const { rng } = world;
+  const { rng, plan } = world;
   if (waitsForCheater(world, holders, message)) return;
+  // The first attempt may include a signer whose failure nobody has noticed.
+  const extraMs = Math.ceil(ecdsaExtraMs(plan));
   const calls: ClientRequest[] = [];
   for (const { process } of rng.shuffled(holders).slice(0, 2)) {
     if (process?.party === undefined) continue;
-    calls.push(requestSignature(world, process, key, message));
+    calls.push(requestSignature(world, process, key, message, { timeoutMs: plan.ttlMs + extraMs }));
   }
   const over = (): boolean =>
     calls.every(({ response: answer, error }) => (answer ?? error) !== undefined);
-  await world.run(RESPONSE_TIMEOUT_MS, over);
+  await world.run(RESPONSE_TIMEOUT_MS + extraMs, over);
   for (const call of calls) {
     if (call.response !== undefined) continue;
     world.checker.fail('S3', `${call.what} is ${call.error ?? 'not answered'} after the faults`);
