@@ -244,7 +244,7 @@ describe('the share collector', () => {
   });
 
   it('detects a share that belongs to another commitment', async () => {
-    await setUp('ed25519', 2, 3);
+    await setUp('ed25519', 2, 2);
     for (let i = 0; i < 2; i++) await sign(cluster.node(0));
     const frames = cluster.net.frames.flatMap((frame) => {
       const received = messageIn(frame);
