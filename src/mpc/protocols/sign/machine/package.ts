@@ -99,7 +99,7 @@ export function readCommitment(
   };
 }
 
-/** Whether all points are valid. An invalid one is provably the fault of whoever signed it. */
+/** True if all points are valid. An invalid point is evidence against the host that signed it. */
 export function hasValidPoints(deps: SigningDeps, { points }: Commitment): boolean {
   try {
     for (const commitment of points.values()) frostSuite(deps).checkCommitment(commitment);
