@@ -302,13 +302,13 @@ describe('party service', () => {
     expect(cluster.nodes.flatMap((n) => n.party.keys())).toEqual([]);
   });
 
-  it('fails with all reasons if too many holders refuse to sign', async () => {
+  it('fails with BUSY and the reasons if a required holder is shutting down', async () => {
     await start(3);
     await makeKey(cluster.node(0), 3, 3);
     await keyEverywhere(cluster);
     cluster.node(1).party.drain(0);
     await expect(sign(cluster.node(0), 'x')).rejects.toMatchObject({
-      code: 'REFUSED_BY_POLICY',
+      code: 'BUSY',
       details: { refused: [{ peerId: cluster.node(1).peerId, code: 'DRAINING' }] },
     });
   });

@@ -76,7 +76,7 @@ export class SignRequests {
 
   /**
    * Runs one session after another until there is a signature or the client's deadline passes.
-   * @throws INSUFFICIENT_PARTIES if too few holders are connected; BUSY if the queue is full;
+   * @throws INSUFFICIENT_PARTIES if too few holders are connected; BUSY if the queue is full or the holders are busy;
    * REFUSED_BY_POLICY if too many holders refuse, or if the rate limit does not admit the request
    * in time; SESSION_FAILED, SESSION_EXPIRED, CANCELLED,
    * INTERRUPTED.
@@ -92,7 +92,7 @@ export class SignRequests {
       for (;;) {
         throwIfAborted(signal);
         checkUser(keyRequestOf(request, this.#context), this.#context.deps);
-        const isRetry = shared.bytes !== undefined;
+        const isPatient = shared.bytes !== undefined || !!request.evidence?.approvals.length;
         const hadLists = takesLists(request.key, this.#context.deps);
         try {
           return await this.#attempt(request, shared, signal);
@@ -100,7 +100,7 @@ export class SignRequests {
           const error = toBzzzError(thrown);
           // A holder that has connected meanwhile may have refused the proposal for its version.
           const isUnread = hadLists && !takesLists(request.key, this.#context.deps);
-          const next = isUnread ? 'now' : nextStep(error, request.key, isRetry);
+          const next = isUnread ? 'now' : nextStep(error, request.key, isPatient);
           if (next === 'queue') this.#rates.backOff(request.key);
           const delayMs = retryDelayMs(next, until - clock.now());
           if (delayMs === undefined || signal.aborted) throw withRetryTime(error, request.key);

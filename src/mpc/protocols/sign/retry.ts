@@ -5,7 +5,7 @@
  * - If the session expired, here or on a holder, or if the request shared the place of another client
  *   in a queue and that client disconnected, retry at once.
  * - If the holders' rate limit refused the session, wait in the key's rate queue and retry.
- * - If a retry fails because the holders are busy or restarting, retry after a delay.
+ * - If a retry or an approved request fails because the holders are busy or restarting, retry after a delay.
  * - Otherwise, return the error.
  * @module
  */
@@ -17,6 +17,7 @@ import { isEcdsaSuite } from '../../../threshold/suite-names.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { SignContext } from './context.ts';
+import { isBusy } from './machine/finish.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 import type { SigningSession } from './session.ts';
 
@@ -36,8 +37,7 @@ interface Refused {
 }
 
 /** Whether the holder was only busy, shutting down or rate-limited. */
-const isTransient = ({ code, rule }: Refused): boolean =>
-  code === 'BUSY' || code === 'DRAINING' || rule === 'rate';
+const isTransient = (refusal: Refused): boolean => isBusy(refusal) || refusal.rule === 'rate';
 
 type Quorum = Pick<KeyInfo, 'parties' | 'threshold'>;
 
@@ -54,15 +54,15 @@ export const withRetryTime = (error: BzzzError, key: Quorum): BzzzError =>
 
 /**
  * Decides whether and when to retry after an error.
- * @param isRetry whether the request has had a session before. If the holders are busy during the
- * first session, the error is returned at once, because a user is probably waiting.
+ * @param isPatient whether the request has had a session before, or has approvals that a new request
+ * would need again. Otherwise `BUSY` is returned at once, because a user is probably waiting.
  */
-export function nextStep(error: BzzzError, key: Quorum, isRetry: boolean): NextStep {
+export function nextStep(error: BzzzError, key: Quorum, isPatient: boolean): NextStep {
   const { code } = error;
   if (code === 'SESSION_EXPIRED' || code === 'INTERRUPTED') return 'now';
   const transient = transientRefusals(error, key);
   if (transient.some(({ rule }) => rule === 'rate')) return 'queue';
-  return isRetry && (code === 'BUSY' || transient.length > 0) ? 'later' : 'end';
+  return isPatient && (code === 'BUSY' || transient.length > 0) ? 'later' : 'end';
 }
 
 /**

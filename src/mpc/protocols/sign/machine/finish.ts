@@ -225,6 +225,10 @@ export function failIfTooFew(context: StepContext): void {
   }
 }
 
+/** Whether a holder refused only because it is overloaded or shutting down. */
+export const isBusy = ({ code }: { readonly code?: unknown }): boolean =>
+  code === 'BUSY' || code === 'DRAINING';
+
 function tooFewError(context: StepContext, item: number, left: number): BzzzError {
   const { state } = context;
   const { key } = state.session.start;
@@ -236,20 +240,22 @@ function tooFewError(context: StepContext, item: number, left: number): BzzzErro
   const reasons = refused.flatMap(({ peerId, reason }) =>
     reason === undefined ? [] : [`${peerId}: ${reason}`],
   );
+  const message = `not enough holders can sign (${left} of ${key.parties.length})`;
+  const why = [
+    `${key.threshold} required, ${refused.length} refused, ${state.culprits.size} violated the protocol`,
+    ...reasons,
+  ].join('; ');
+  const details = { refused, culprits: culpritList(context) };
+  // If the busy holders would complete the threshold, the request can succeed later.
+  const busy = refused.filter((one) => isBusy(one) && !state.culprits.has(one.peerId));
+  if (left + busy.length >= key.threshold) return new BzzzError('BUSY', message, { why, details });
   const [rule, ...rules] = new Set(refused.flatMap((entry) => entry.rule ?? []));
   const isMixed = rules.length > 0;
   const mixed = 'resolve the reasons above with the operators of those hosts, then try again';
-  return new BzzzError(code, `not enough holders can sign (${left} of ${key.parties.length})`, {
-    why: [
-      `${key.threshold} required, ${refused.length} refused, ${state.culprits.size} violated the protocol`,
-      ...reasons,
-    ].join('; '),
+  return new BzzzError(code, message, {
+    why,
     ...(isMixed ? { hint: mixed } : refusalHint(rule, key.name)),
-    details: {
-      refused,
-      culprits: culpritList(context),
-      ...(rule === undefined || isMixed ? {} : { rule }),
-    },
+    details: { ...details, ...(rule === undefined || isMixed ? {} : { rule }) },
   });
 }
 
