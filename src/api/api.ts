@@ -45,6 +45,7 @@ export interface ApiRequest extends MeteredRequest {
   readonly idempotencyKey?: string | undefined;
   readonly onProgress?: Call['onProgress'];
   readonly batch?: Call['batch'];
+  readonly noWait?: Call['noWait'];
   /** Throws if the request is malformed in the front end's protocol. Runs after the scope check. */
   checkSyntax?(): void | Promise<void>;
   /**
@@ -176,6 +177,8 @@ export class Api {
       streamBytes,
       onProgress: request.onProgress,
       batch: request.batch,
+      // A streamed message would have to be uploaded again.
+      noWait: request.noWait && stream === undefined,
       idempotencyKey: operation.retry === 'with-key' ? request.idempotencyKey : undefined,
       ...(REQUESTED.includes(operation.audit?.action ?? '') && {
         operationId: operationIdOf(value, request.query, request.identity?.operationId),

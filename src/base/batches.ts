@@ -42,3 +42,13 @@ export const sendAlone = (code: 'BAD_REQUEST' | 'TOO_LARGE', message: string): B
     hint: 'send this request outside a batch',
     details: { alone: true },
   });
+
+/** With this header (RFC 7240), as in a batch, a request that would wait for approvers is refused. */
+export const NO_WAIT = { prefer: 'wait=0' } as const;
+
+/** The client repeats such a request on a connection of its own, where it delays no other. */
+export const sendToWait = (key: string): BzzzError =>
+  new BzzzError('BAD_REQUEST', `this request for key ${key} must wait for approval`, {
+    hint: 'send it outside a batch, and without the header Prefer',
+    details: { alone: true, needsApproval: true },
+  });

@@ -16,6 +16,8 @@ type ClientDetails = {
   readonly queued?: boolean;
   /** The request was refused only because it was part of a batch. */
   readonly alone?: boolean;
+  /** The request was refused only because it would have had to wait for approvers. */
+  readonly needsApproval?: boolean;
   /** False if this attempt of a write was refused before anything was stored. */
   readonly stored?: false;
   /** The number of versions that conflict with the latest one. */

@@ -200,7 +200,9 @@ export class Batcher {
           const item = items[index];
           abandoned.delete(index);
           if (item === undefined || !batch.open.has(item)) continue;
-          if (body.error?.details?.alone === true) {
+          const { alone, needsApproval } = body.error?.details ?? {};
+          // A call that needs approvals changes lanes, and its key's other calls stay in batches.
+          if (alone === true && needsApproval !== true) {
             this.#sendAgain(batch, item);
             continue;
           }

@@ -13,13 +13,22 @@ import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
 import { ALONE, Batcher, incompleteError } from './batcher.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import { HostPool, type Slot } from './host-pool.ts';
-import { type Flow, LANE_LIMITS, type Lane, type LaneCall, laneOf, MAX_CALLS } from './lanes.ts';
+import {
+  APPROVAL_FLOW,
+  type Flow,
+  LANE_LIMITS,
+  type Lane,
+  type LaneCall,
+  laneOf,
+  MAX_CALLS,
+} from './lanes.ts';
 import { Liveness, type PollListener } from './liveness.ts';
 import type { HostLoad, Outcome } from './load-balancer.ts';
 import type { ReachabilityEvent } from './reachability.ts';
 import {
   type CallKind,
   chooseWriteError,
+  isApprovalBacklog,
   isHostError,
   isLagging,
   isOutcomeUnknown,
@@ -185,6 +194,8 @@ export class Dispatcher {
   readonly #batchers: Batcher[] = [];
   /** The calls that must stay out of batches. A copy with a flag would get a new operation ID. */
   readonly #alone = new WeakSet<Dispatched>();
+  /** The calls that may wait for approvers. A host refuses other key operations that would. */
+  readonly #waiting = new WeakSet<Dispatched>();
   /** Each host's error from its latest call, if that call failed. */
   readonly #errors: (BzzzError | undefined)[] = [];
   /** The number of calls that have not ended. */
@@ -253,6 +264,7 @@ export class Dispatcher {
       if (typeof slot === 'string') throw this.#queueError(call, flow, index, since);
       const limitMs = call.timeoutMs - (call.isPatient ? 0 : slot.waitedMs);
       this.#alone.add(call);
+      this.#waiting.add(call);
       const attempt = await this.#attempt(call, index, slot, limitMs);
       if ('error' in attempt) throw attempt.error;
       return attempt.value;
@@ -322,7 +334,7 @@ export class Dispatcher {
       // again without using up a retry. This ends when the host stops completing other calls.
       const isRequeued = isOverloaded(error) && errors.some(isSlowDialError);
       if (!isWaiting && !isRequeued && retries++ >= retryAttempts) break;
-      if (error.details.queued === true) break;
+      if (error.details.queued === true || isApprovalBacklog(error)) break;
       if (isOverloaded(error) && !isRequeued && !this.#takeRetryToken()) break;
       const end = deadlines.end - (isWaiting ? MIN_ATTEMPT_MS : 0);
       const lastStart = Math.min(this.#expiryOf(deadlines), end);
@@ -368,7 +380,7 @@ export class Dispatcher {
    */
   async #round<T>(
     call: AnyCall<T>,
-    flow: Flow,
+    firstFlow: Flow,
     deadlines: Deadlines,
     errors: BzzzError[],
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
@@ -379,7 +391,9 @@ export class Dispatcher {
       hosts.flatMap((host, index) => (isEligible(host) && !host.isRemoved ? [index] : [])),
     );
     const isEveryHost = hosts.every(({ isRemoved }, index) => isRemoved || left.has(index));
-    const pick = (): number | undefined => this.#pick(call, flow, left);
+    let flow = this.#waiting.has(call) ? APPROVAL_FLOW : firstFlow;
+    let { preferred } = call;
+    const pick = (): number | undefined => this.#pick({ preferred }, flow, left);
     const first = pick();
     /** Set while the call has left a queue without starting. */
     let queueError: BzzzError | undefined;
@@ -443,7 +457,12 @@ export class Dispatcher {
         return { ...attempt, allRefused: false };
       }
       const { error } = attempt;
-      if (error === ALONE) {
+      const mustWait = this.#mustWait(call, error);
+      if (mustWait) {
+        this.#waiting.add(call);
+        [flow, preferred] = [APPROVAL_FLOW, hosts[index]?.id];
+      }
+      if (mustWait || error === ALONE) {
         this.#alone.add(call);
         // The batch may have run, so the call must not count as unsent if its next attempt fails.
         if (attempt.isResent) errors.push(incompleteError(`${hosts[index]?.name}`));
@@ -459,6 +478,10 @@ export class Dispatcher {
     }
     if (queueError) errors.push(queueError);
     return { error: this.#errorOf(errors), allRefused: allRefused() };
+  }
+
+  #mustWait(call: Dispatched, { details }: BzzzError): boolean {
+    return details.needsApproval === true && !this.#waiting.has(call);
   }
 
   #leavesToOthers({ kind, method, path }: Dispatched, error: BzzzError): boolean {
@@ -625,7 +648,7 @@ export class Dispatcher {
       return { value };
     } catch (thrown) {
       let error = abortError ?? toBzzzError(thrown);
-      if (error === ALONE) {
+      if (error === ALONE || this.#mustWait(call, error)) {
         slot.release();
         return { error, isResent };
       }
@@ -648,6 +671,7 @@ export class Dispatcher {
 
   #outcomeOf(call: Dispatched, error: BzzzError): Outcome {
     if (error.code === 'INTERRUPTED') return 'cancelled';
+    if (isApprovalBacklog(error)) return 'refused';
     if (isHostError(error) || isUnavailable(error)) return 'failed';
     return this.#leavesToOthers(call, error) ? 'refused' : 'responded';
   }
@@ -670,6 +694,7 @@ export class Dispatcher {
       call,
       signal: abort.signal,
       isRepeatable: kind !== 'other',
+      noWait: slot.flow.lane === 'key' && !this.#waiting.has(call),
       onResend,
       onSent: (bytes) => {
         timeout.onSent(bytes);

@@ -23,7 +23,7 @@ import {
   shouldMove,
   UNKNOWN_LOAD,
 } from './load-balancer.ts';
-import { isInTrouble, isOverloaded, lacksKey } from './retry-policy.ts';
+import { isApprovalBacklog, isInTrouble, isOverloaded, lacksKey } from './retry-policy.ts';
 
 /** The permission to have one call in flight on a host. */
 export interface Slot extends Seat {
@@ -230,7 +230,8 @@ export class HostPool {
         this.#keyUsedAt.set(key, clock.now());
       if (error && isInTrouble(error)) this.#troubledAt[index] = clock.now();
       const isAbandoned = outcome === 'cancelled' || error?.details.silent === true;
-      const isOverload = isAbandoned || (error !== undefined && isOverloaded(error));
+      const isBusy = error !== undefined && isOverloaded(error) && !isApprovalBacklog(error);
+      const isOverload = isAbandoned || isBusy;
       for (const [i, one] of held.entries()) {
         if (outcome === 'responded') one.queue.progressed();
         if (isAbandoned) one.queue.expired(since);
@@ -254,7 +255,7 @@ export class HostPool {
 
   #newQueue(index: number, lane: Lane, key: string | undefined): CallQueue {
     const maxLimit = LANE_LIMITS[lane];
-    // Fair share: a key's requests may wait for approval for hours, so it leaves as many slots as it takes.
+    // Fair share: a key's requests may wait for its rate limit or its holders, so it leaves as many slots as it takes.
     const isFair = (own: CallQueue): boolean => {
       const { weight = 0, running = 0 } = this.#queues.get(queueId(index, lane, undefined)) ?? {};
       return (

@@ -19,6 +19,8 @@ export interface HostRequest {
    * kept-alive connection closes there is no way to tell whether the daemon received the request.
    */
   readonly isRepeatable: boolean;
+  /** Asks the host to refuse the request if it would wait for approvers. Only a login's requests can. */
+  readonly noWait?: boolean;
   /** Called if the transport sends the request again, after the host may have received it. */
   readonly onResend?: () => void;
   /** The same object for all attempts of one call. */

@@ -7,7 +7,16 @@ import type { HostRequest } from './host.ts';
 import { type CallKind, isKeyOperation } from './retry-policy.ts';
 
 export type Lane =
-  'key' | 'write' | 'read' | 'consistent' | 'other' | 'upload' | 'download' | 'stream' | 'lease';
+  | 'key'
+  | 'approval'
+  | 'write'
+  | 'read'
+  | 'consistent'
+  | 'other'
+  | 'upload'
+  | 'download'
+  | 'stream'
+  | 'lease';
 
 /** The calls that share a queue. */
 export interface Flow {
@@ -17,11 +26,19 @@ export interface Flow {
 }
 
 /**
- * The most connections in use to one host. Their sum is below the 256 connections of a control socket.
- * Those that can take long stay within a token's limits on the daemon.
+ * The flow of a signature or decryption once a host has said that it needs approvals. It may wait for
+ * hours, so it must not hold a slot that its key's other calls need.
+ */
+export const APPROVAL_FLOW: Flow = { lane: 'approval', key: undefined };
+
+/**
+ * The most connections in use to one host. Without `approval`, which only logins use, their sum is below
+ * the 256 connections of a control socket. Those that can take long stay within a token's limits on the daemon.
  */
 export const LANE_LIMITS: Readonly<Record<Lane, number>> = {
   key: 64,
+  /** More than a host lets one user wait for, so that it refuses the excess at once. */
+  approval: 48,
   write: 32,
   read: 24,
   consistent: 16,

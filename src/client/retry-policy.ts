@@ -10,6 +10,7 @@
  * | the key's policy does not accept requests from this host          | try the next host    |
  * | it is cut off or not a member: `NO_QUORUM`, `NOT_A_MEMBER`, ...   | try each host once   |
  * | it cannot list files consistently                                 | try each host once   |
+ * | too many requests wait for approvers on it                        | try each host once   |
  * | any other                                                         | throw to the caller  |
  *
  * | call    | retried                                                                      |
@@ -62,6 +63,10 @@ export const isUnavailable = (error: BzzzError): boolean =>
  */
 export const isOverloaded = ({ code, details }: BzzzError): boolean =>
   code === 'BUSY' && details.socket === undefined;
+
+/** Whether too many requests already wait for approvers on the host. That lasts until people decide. */
+export const isApprovalBacklog = ({ code, details }: BzzzError): boolean =>
+  code === 'BUSY' && details.rule === 'approvals';
 
 /**
  * Whether the host responded, but lacks a version that the client has seen. Replication usually

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { refuseEmpty } from '../../src/api/core/input-rules.ts';
-import { BATCH_LIMIT_HEADER, BATCH_REQUESTS } from '../../src/base/batches.ts';
+import { BATCH_LIMIT_HEADER, BATCH_REQUESTS, sendToWait } from '../../src/base/batches.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Client } from '../../src/client/client.ts';
 import { hostRandom } from '../../src/client/host-clock.ts';
@@ -163,15 +163,15 @@ describe('the route', () => {
       requests: ['a', 'b'].map((text) => signing(text, { evidence: 0 })),
       evidence: [btoa('statement')],
     };
-    const guarded = (approvals: number, holder: string) => () => ({
+    const guarded = (holder: string) => () => ({
       ...KEY,
-      guard: { approvals },
+      guard: { approvals: 0 },
       parties: [{ peerId: holder, index: 1, role: 'persistent' as const }],
     });
 
     it('passes the same evidence for all of them', async () => {
       const { h, results, turns } = await start();
-      h.node.set('findKey', guarded(0, PEER_A));
+      h.node.set('findKey', guarded(PEER_A));
       expect(await results(body)).toMatchObject([{ status: 200 }, { status: 200 }]);
       const [first, second] = turns.flat();
       expect(first?.evidence).toEqual({
@@ -181,12 +181,24 @@ describe('the route', () => {
       expect(second?.evidence).toBe(first?.evidence);
     });
 
-    it.each([
-      ['needs approvals', 1, PEER_A],
-      ['has a connected holder that cannot read it', 0, PEER_B],
-    ])('asks for them alone if the key %s', async (_, approvals, holder) => {
+    it('asks only for those alone that need approvals', async () => {
       const { h, results } = await start();
-      h.node.set('findKey', guarded(approvals, holder));
+      h.node.set('findKey', guarded(PEER_A));
+      const { sign } = h.node;
+      h.node.set('sign', async (request, signal) => {
+        if (textOf(request) === 'b') await request.collectApprovals?.({ key: KEY } as never);
+        return sign(request, signal);
+      });
+      expect(await results(body)).toMatchObject([
+        { status: 200 },
+        { body: { error: { details: { alone: true, needsApproval: true } } } },
+      ]);
+      expect(h.auditEvents).toHaveLength(1);
+    });
+
+    it('asks for them alone if a connected holder cannot read it', async () => {
+      const { h, results } = await start();
+      h.node.set('findKey', guarded(PEER_B));
       const alone = { body: { error: { details: { alone: true } } } };
       expect(await results(body)).toMatchObject([alone, alone]);
       expect([h.node.calls, h.auditEvents]).toEqual([[], []]);
@@ -305,6 +317,21 @@ describe('the library', () => {
     }
     await Promise.all(range(10).map((n) => client.put(ADDRESS + n, 'x')));
     expect([keys.length, new Set(keys).size]).toEqual([15, 10]);
+  });
+
+  it('repeats a signature that needs approvals alone, and keeps batching its key', async () => {
+    const { h, received, sign } = await start();
+    const inner = h.node.sign;
+    let asked = 0;
+    h.node.set('sign', async (request, signal) => {
+      if (textOf(request) === 'large' && asked++ === 0) throw sendToWait('release');
+      return inner(request, signal);
+    });
+    expect(await Promise.all(['a', 'large', 'b'].map((text) => sign(text)))).toEqual(
+      Array(3).fill('ok'),
+    );
+    expect(await Promise.all(['c', 'd'].map((text) => sign(text)))).toEqual(['ok', 'ok']);
+    expect(received).toEqual(['POST /v1/batch', 'POST /v1/sign', 'POST /v1/batch']);
   });
 
   it('reads a large file alone', async () => {

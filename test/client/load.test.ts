@@ -2,12 +2,14 @@
 import { getEventListeners } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import { sendToWait } from '../../src/base/batches.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Client } from '../../src/client/client.ts';
 import type { Host, HostRequest, HostResponse } from '../../src/client/host.ts';
 import { LANE_LIMITS, MAX_CALLS } from '../../src/client/lanes.ts';
 import type { ConnectorOptions } from '../../src/client/types.ts';
 import { memoryWrites } from '../../src/client/write-store.ts';
+import { PENDING_LIMITS } from '../../src/mpc/api/approval-schemas.ts';
 import { type TestClock, testClock, testRandom } from '../support/world.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -259,7 +261,38 @@ describe('a burst', () => {
   });
 });
 
-it('signatures that wait for approval delay no other key, and their queue warns', async () => {
+it('signatures that wait for approval delay no others of their key, and the excess gets BUSY', async () => {
+  const { client, hosts, calls, start, pass, tally, warnings } = cluster();
+  const backlog = new BzzzError('BUSY', 'too many', {
+    details: { rule: 'approvals', sent: false },
+  });
+  for (const host of hosts) {
+    const waiting = new Set<HostRequest>();
+    host.workMs = 1;
+    host.delayMs = (request) => (waiting.has(request) ? NEVER : 0);
+    host.refuse = (request) => {
+      if (!request.path.includes('meta=large')) return undefined;
+      if (request.noWait) return sendToWait('release');
+      if (waiting.size === PENDING_LIMITS.perUser) return backlog;
+      waiting.add(request);
+      return undefined;
+    };
+  }
+  times(500, () => start(calls.sign({ meta: 'large' })));
+  await pass(2_000);
+  const admitted = hosts.length * PENDING_LIMITS.perUser;
+  expect([sum(hosts, 'open'), tally()]).toEqual([admitted, { BUSY: 500 - admitted }]);
+  // Each call asks once whether it must wait, and then tries each host at most once.
+  expect(sum(hosts, 'requests')).toBeLessThanOrEqual(500 * (1 + hosts.length));
+  times(200, () => start(calls.sign()));
+  await pass(200);
+  expect(tally()).toEqual({ BUSY: 500 - admitted, ok: 200 });
+  await pass(20_000);
+  expect([sum(hosts, 'open'), warnings]).toEqual([admitted, []]);
+  await client.close();
+});
+
+it('signatures that do not end delay no other key, and their queue warns', async () => {
   const { client, first, calls, start, pass, tally, warnings } = cluster(undefined, 1);
   first.delayMs = ({ path }) => (path.includes('key=guarded') ? NEVER : 0);
   times(100, () => start(client.sign('guarded', 'message')));

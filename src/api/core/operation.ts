@@ -36,6 +36,8 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly idempotencyKey: string | undefined;
   /** Set for a request of a batch. `evidence` is a signed request that it shares with others. */
   readonly batch?: { readonly evidence?: Evidence | undefined } | undefined;
+  /** Whether to refuse the request if it would wait for approvers. */
+  readonly noWait?: boolean | undefined;
   /** Correlates the audit entries of a signature or decryption (operation-id.ts). */
   readonly operationId?: string;
   /** Aborts if the client disconnects, or its token is revoked or expires. */

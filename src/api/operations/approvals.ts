@@ -8,15 +8,16 @@ import { z } from 'zod';
 import { ACCESS_LIMITS } from '../../access/types.ts';
 import { loginOf } from '../../auth/scope.ts';
 import { decodeField } from '../../base/api-input.ts';
-import { sendAlone } from '../../base/batches.ts';
+import { sendAlone, sendToWait } from '../../base/batches.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LOGIN_COMMAND } from '../../base/hints.ts';
 import { pendingContent, pendingRequest } from '../../mpc/api/approval-schemas.ts';
 import { denyRequest } from '../../mpc/api/requests.ts';
 import type { DecisionView } from '../../mpc/api/responses.ts';
-import type { Caller } from '../../mpc/protocols/decrypt/service.ts';
+import type { Evidence } from '../../mpc/policy/guard.ts';
 import { takesLists } from '../../mpc/protocols/sign/plan-signature.ts';
+import type { GuardedCall } from '../../mpc/runtime/users.ts';
 import type { Node } from '../../node/node.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 
@@ -33,8 +34,9 @@ export const evidenceField = statement.optional().meta({
  */
 export async function useEvidence<Result extends object | undefined>(
   node: Node,
+  { noWait }: Pick<Call, 'noWait'>,
   text: string | undefined,
-  use: (input: Pick<Caller, 'evidence' | 'collectApprovals'>) => Promise<Result>,
+  use: (input: GuardedCall) => Promise<Result>,
 ): Promise<Result> {
   if (text === undefined) return use({});
   const request = decodeField('evidence', text.replaceAll('-', '+').replaceAll('_', '/'), 'base64');
@@ -42,6 +44,7 @@ export async function useEvidence<Result extends object | undefined>(
   const result = await use({
     evidence: { request, approvals: [] },
     async collectApprovals(need) {
+      if (noWait) throw sendToWait(need.key.name);
       if (need.request.body.subject.action === 'sign-list')
         throw new BzzzError('BAD_REQUEST', 'a signed list of messages cannot get approvals');
       const collected = await node.pendingRequests.collect(need);
@@ -53,17 +56,22 @@ export async function useEvidence<Result extends object | undefined>(
 }
 
 /**
- * Checks that a key accepts a signed request that covers several requests of a batch.
+ * Returns the input for a request of a batch, if its key accepts a signed request that covers several.
  * @param own the request's field `evidence`.
  * @throws BAD_REQUEST.
  */
-export function checkSharedEvidence(node: Node, key: string, own: string | undefined): void {
+export function sharedEvidence(
+  node: Node,
+  key: string,
+  evidence: Evidence,
+  own: string | undefined,
+): GuardedCall {
   if (own !== undefined) throw new BzzzError('BAD_REQUEST', 'the request has evidence twice');
   const found = node.party.findKey(key);
   const { name, guard } = found;
-  if (guard === undefined) return;
-  if (guard.approvals > 0 || !takesLists(found, node.network))
+  if (guard !== undefined && !takesLists(found, node.network))
     throw sendAlone('BAD_REQUEST', `key ${name} needs a signed request for each message`);
+  return { evidence, collectApprovals: () => Promise.reject(sendToWait(name)) };
 }
 
 export const loginRequired = (): BzzzError =>

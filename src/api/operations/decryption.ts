@@ -169,7 +169,7 @@ export async function decryptWith(
     ciphertext: fromBase64('ciphertext', body.ciphertext),
     associatedData: fromBase64('associatedData', body.associatedData),
   };
-  const decrypted = await useEvidence(node, body.evidence, (guarded) =>
+  const decrypted = await useEvidence(node, call, body.evidence, (guarded) =>
     memberParty(node).decrypt(request, { ...clientOf(daemon, call, names), ...guarded }),
   );
   return { plaintext: decrypted.plaintext.toBase64(), ...sourceOf(decrypted) };
@@ -262,7 +262,7 @@ const decryptAge = operation({
       share: fromBase64('stanza share', share),
       body: fromBase64('stanza body', body),
     }));
-    const unwrapped = await useEvidence(node, call.body.evidence, (guarded) =>
+    const unwrapped = await useEvidence(node, call, call.body.evidence, (guarded) =>
       memberParty(node).unwrapFileKey(recipient, stanzas, { ...client, ...guarded }),
     );
     if (unwrapped === undefined) return { fileKey: null };

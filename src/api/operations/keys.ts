@@ -31,7 +31,7 @@ import { isDecryptionSuite } from '../../threshold/suite-names.ts';
 import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';
-import { checkSharedEvidence, evidenceField, useEvidence } from './approvals.ts';
+import { evidenceField, sharedEvidence, useEvidence } from './approvals.ts';
 
 /** If the body is the raw message, the other fields of a sign request are query parameters. */
 const signQuery = z.strictObject({
@@ -409,10 +409,10 @@ export const sign = operation({
     const own = body?.evidence ?? query.evidence;
     const shared = call.batch?.evidence;
     if (shared !== undefined) {
-      checkSharedEvidence(node, request.key, own);
-      return memberParty(node).sign({ ...request, evidence: shared }, signal);
+      const guarded = sharedEvidence(node, request.key, shared, own);
+      return memberParty(node).sign({ ...request, ...guarded }, signal);
     }
-    return useEvidence(node, own, (guarded) =>
+    return useEvidence(node, call, own, (guarded) =>
       memberParty(node).sign({ ...request, ...guarded }, signal),
     );
   },

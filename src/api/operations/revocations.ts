@@ -71,7 +71,7 @@ const revoke = operation({
     const added = serials.filter((serial) => !lists.state.entries.has(serial));
     // Without a new serial, nothing else would merge a list that the client has just imported.
     if (added.length === 0) await authority.renewList(signal);
-    const { list, storedOn } = await useEvidence(node, body.evidence, ({ evidence }) => {
+    const { list, storedOn } = await useEvidence(node, call, body.evidence, ({ evidence }) => {
       const caller = {
         requestedBy: call.caller,
         operationId: call.operationId,

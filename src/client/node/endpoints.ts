@@ -52,6 +52,7 @@ export interface LoginRequest extends OutgoingRequest {
   /** The same object for all attempts of one call. */
   readonly call?: object | undefined;
   readonly parts?: HostRequest['parts'];
+  readonly noWait?: HostRequest['noWait'];
 }
 
 /** The part of a login that a transport uses. */

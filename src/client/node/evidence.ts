@@ -219,7 +219,7 @@ const fitsList = ({ hash = '', path = '', publicKey }: SignSubject): boolean =>
 
 /**
  * Returns the body of a batch with evidence for one host. One statement covers the signatures with the
- * same key and a similar timeout. If the key needs approvals, the host refuses them with `details.alone`.
+ * same key and a similar timeout. The host refuses those that need approvals, with `details.alone`.
  * @param nonceOf returns a request's operation ID.
  * @throws the errors of `loginKey`.
  */

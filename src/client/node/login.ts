@@ -13,6 +13,7 @@ import { HOSTS_HEADER, hostsDigest } from '../../access/hosts-digest.ts';
 import type { Link } from '../../access/link.ts';
 import type { LoginKey } from '../../access/statements.ts';
 import { type HostAddress, LOGIN_NAME } from '../../access/types.ts';
+import { NO_WAIT } from '../../base/batches.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { Listeners } from '../../base/listeners.ts';
@@ -374,7 +375,7 @@ export class Login implements Authenticator {
       this.#warnOfExpiry(user, at, `user ${user} expires at ${at}; ${remedy}`);
     }
     const headers = { ...request.headers, authorization: `Bearer ${bearer}` };
-    const outgoing = { ...request, headers };
+    const outgoing = { ...request, headers: request.noWait ? { ...headers, ...NO_WAIT } : headers };
     const { parts } = request;
     const needsEvidence = (parts ?? [request]).some(({ method, path }) =>
       isKeyOperation(method, path),

@@ -66,6 +66,7 @@ async function serveItem(
       idempotencyKey: item.headers[IDEMPOTENCY_HEADER],
       signal,
       batch: { evidence: shared },
+      noWait: true,
       checkSyntax() {
         item.checkSyntax({ name, retry: operation.retry, hasBody: operation.body !== undefined });
         if (given.evidence !== undefined && (shared === undefined || operation.retry !== 'joined'))

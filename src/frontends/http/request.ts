@@ -11,6 +11,7 @@ import type { Operation } from '../../api/core/operation.ts';
 import { clientIdentity } from '../../auth/client-identity.ts';
 import type { RequestKind } from '../../auth/listener/request-slots.ts';
 import type { Grant } from '../../auth/scope.ts';
+import { NO_WAIT } from '../../base/batches.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { parseJsonBytes } from '../../base/json-text.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -50,6 +51,7 @@ export function apiRequest(
     params: c.req.param(),
     query: c.req.query() as Record<string, string>,
     idempotencyKey: header(IDEMPOTENCY_HEADER),
+    noWait: header('prefer') === NO_WAIT.prefer,
     signal: abortSignal(c),
     async readBody() {
       const body = await parseBody(operation, incoming);

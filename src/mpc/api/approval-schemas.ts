@@ -10,15 +10,19 @@ import { count, type ViewOf } from '../../base/api-schemas.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { taggedHashHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { SUITES } from '../../threshold/suite-names.ts';
 import { callerSchema, reasonSchema } from '../sessions/approver.ts';
 
+/** One key can use half of what the other keys leave free of each, except `ended`. */
 export const PENDING_LIMITS = {
-  perUser: 16,
+  perUser: 32,
   /** Each request occupies one of the API's 256 connections, and approvers need some too. */
   perHost: 128,
   /** Messages and attached content in memory. */
   bytes: 64 * 1_048_576,
+  /** Large messages on disk. They share the spool with those that are being signed. */
+  spooledBytes: LIMITS.spoolBytes,
   /** Ended requests that are still listed. */
   ended: 128,
 } as const;

@@ -17,7 +17,6 @@ import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { Clock } from '../../base/ports.ts';
-import { limitText } from '../../base/size-text.ts';
 import {
   notPending,
   PENDING_LIMITS,
@@ -66,6 +65,9 @@ interface Waiting extends Listed {
 const bytesOf = ({ content }: Need): number =>
   (content?.message instanceof Uint8Array ? content.message.length : 0) +
   (content?.shown?.length ?? 0);
+
+const spooledBytesOf = ({ content }: Need): number =>
+  content === undefined || content.message instanceof Uint8Array ? 0 : content.message.length;
 
 /** Clients do not fail over after this error, because the next host would ask the approvers again. */
 const refusal = ({ view }: Listed, message: string, hint: string): BzzzError =>
@@ -195,7 +197,7 @@ export class PendingRequests {
         hint: `run \`bzzz session show ${id}\``,
       });
     }
-    this.#checkLimits(need);
+    this.#checkLimits(need, name);
     const view: PendingView = {
       id,
       request: encode(body).toBase64(),
@@ -213,20 +215,29 @@ export class PendingRequests {
     return entry;
   }
 
-  #checkLimits(need: Need): void {
-    const { perUser, perHost, bytes } = PENDING_LIMITS;
+  /** Fair share: a key must leave as much of each limit free as it uses, so it cannot block another. */
+  #checkLimits(need: Need, keyName: string): void {
+    const { perUser, perHost, bytes, spooledBytes } = PENDING_LIMITS;
     const { user } = need.request.body;
-    const all = [...this.#waiting.values()];
-    const busy = (message: string): BzzzError =>
-      new BzzzError('BUSY', message, {
+    const others = [...this.#waiting.values()].map((one) => one.need);
+    const ofKey = others.filter(({ key }) => key.keyId === need.key.keyId);
+    const check = (limit: number, costOf: (one: Need) => number, problem: string): void => {
+      const sum = (all: readonly Need[]): number => all.reduce((n, one) => n + costOf(one), 0);
+      const [cost, own] = [costOf(need), sum(ofKey)];
+      const free = limit - sum(others) - cost;
+      // A key's first request may take what is left.
+      if (cost === 0 || free >= (own === 0 ? 0 : own + cost)) return;
+      throw new BzzzError('BUSY', `${problem} waiting for approval on this host`, {
+        why: `key ${keyName} has ${ofKey.length} of the ${others.length} requests that are waiting`,
         hint: 'wait until the requests in `bzzz session ls` are approved or denied',
+        details: { rule: 'approvals', sent: false },
       });
-    if (all.filter((one) => one.user === user).length >= perUser)
-      throw busy(`user ${user} already has ${perUser} requests waiting for approval`);
-    if (all.length >= perHost)
-      throw busy(`this host already has ${perHost} requests waiting for approval`);
-    if (all.reduce((sum, one) => sum + bytesOf(one.need), bytesOf(need)) > bytes)
-      throw busy(`the messages waiting for approval would exceed ${limitText(bytes)}`);
+    };
+    const isOwn = (one: Need): number => Number(one.request.body.user === user);
+    check(perUser, isOwn, `user ${user} has too many requests`);
+    check(perHost, () => 1, 'too many requests are');
+    check(bytes, bytesOf, 'too much data is');
+    check(spooledBytes, spooledBytesOf, 'too many large messages are');
   }
 
   /** Writes a decision to the audit log. */

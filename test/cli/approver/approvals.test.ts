@@ -24,6 +24,7 @@ import {
 import { reviewRequest } from '../../../src/client/approver/review.ts';
 import {
   failedBeforeHolders,
+  isApprovalBacklog,
   isHostRefusal,
   isTransient,
 } from '../../../src/client/retry-policy.ts';
@@ -48,6 +49,7 @@ const KEY = {
   purpose: '',
   guard: { approvals: 2 },
 } as KeyInfo;
+const OTHER_KEYS = Array.from({ length: 7 }, (_, i) => `0${i}`.repeat(32) as KeyId);
 const may = ['approve:release'];
 const JOBS = Array.from({ length: 9 }, (_, i) => `job${i}`);
 const USERS = [
@@ -58,11 +60,14 @@ const USERS = [
     credentials: [...user('alice').credentials, ...user('alice2').credentials],
   }),
   user('bob', { may }),
+  ...['x', 'y'].map((name) => user(name, { may: OTHER_KEYS.map((_, i) => `approve:key${i}`) })),
   user('carol', { may }),
   ...JOBS.map((name) => user(name, { may: ['sign:release'] })),
 ];
 const listOf = (users: readonly User[]) =>
-  firstList(users, { keys: [['release', KEY.keyId]] }).list;
+  firstList(users, {
+    keys: [...OTHER_KEYS.map((id, i) => [`key${i}`, id] as const), ['release', KEY.keyId]],
+  }).list;
 const signerOf =
   (name: string, credential = name) =>
   async () => ({ ...loginKeyOf(credential, NOW), user: name });
@@ -283,16 +288,31 @@ describe('a pending request', () => {
   });
 
   it.each([
-    { limit: 'per user', admitted: 16, users: 1, size: 1 },
-    { limit: 'per host', admitted: 128, users: 9, size: 1 },
-    { limit: 'in bytes', admitted: 64, users: 9, size: 1_048_576 },
-  ])('is refused beyond the limit $limit', async ({ admitted, users, size }) => {
+    { limit: 'per user', admitted: [16, 8, 4, 2, 1, 1, 0], users: 1, message: new Uint8Array(1) },
+    { limit: 'per host', admitted: [64, 32], users: 9, message: new Uint8Array(1) },
+    { limit: 'in memory', admitted: [32, 16], users: 9, message: new Uint8Array(1_048_576) },
+    { limit: 'on disk', admitted: [1, 1, 0], users: 1, message: { length: 128 * 1_048_576 } },
+  ])('leaves half of the limit $limit to other keys', async ({ admitted, users, message }) => {
     const { request, requests } = setUp();
-    const message = new Uint8Array(size);
-    for (let i = 0; i < admitted; i++) await request(message, JOBS[i % users]);
-    const { outcome } = await request(message, JOBS[admitted % users]);
-    expect(requests.list('bob')).toHaveLength(admitted);
-    expect(await outcome).toMatchObject({ code: 'BUSY' });
+    const { need, client } = await request();
+    client.abort();
+    let count = 0;
+    const add = (keyId: KeyId) => {
+      const body = { ...need.request.body, user: JOBS[count++ % users], nonce: randomBytes(16) };
+      return requests.collect({
+        ...need,
+        key: { ...KEY, keyId },
+        request: { ...need.request, body },
+        content: { ...need.content, message },
+        signal: new AbortController().signal,
+      } as typeof need);
+    };
+    for (const [i, limit] of admitted.entries()) {
+      const before = requests.waitingCount;
+      for (let n = 0; n < limit; n++) void add(OTHER_KEYS[i]!);
+      expect(requests.waitingCount).toBe(before + limit);
+      await expect(add(OTHER_KEYS[i]!)).rejects.toSatisfy(isApprovalBacklog);
+    }
   });
 
   it('is announced with its approvers and its full ID', async () => {

@@ -233,7 +233,9 @@ export class Decryption {
       this.counters.add(decrypted === undefined ? 'unmatched' : 'decrypted');
       return decrypted;
     }
-    this.counters.add(error.code === 'REFUSED_BY_POLICY' ? 'refused' : 'failed');
+    // The client repeats a request that must wait for approval, and it is counted then.
+    if (error.details.needsApproval !== true)
+      this.counters.add(error.code === 'REFUSED_BY_POLICY' ? 'refused' : 'failed');
     throw error;
   }
 
