@@ -106,6 +106,10 @@ export function KeyView({ id, query }: Route): JSX.Element {
   );
 }
 
+/** Most Ed25519 keys are for SSH or releases, so only their rules show that one is a wallet's. */
+const showsXpub = ({ suite, allow = [] }: Key): boolean =>
+  suite !== 'ed25519' || allow.some((rule) => /^sol-tx\b|[:,]path=/.test(rule));
+
 function PublicKey(props: {
   readonly of: Key;
   /** The key's name or ID in the URL. */
@@ -114,7 +118,7 @@ function PublicKey(props: {
 }): JSX.Element {
   const { connector } = useCluster();
   const { keyId, suite, publicKey, configHash, epoch, taproot } = props.of;
-  const exported = exportFormatsOf(suite);
+  const exported = exportFormatsOf(suite).filter((one) => one !== 'xpub' || showsXpub(props.of));
   const order = Object.keys(FORMAT_NAMES) as KeyExportFormat[];
   const formats = [...order.filter((one) => exported.includes(one)), 'hex' as const];
   const format = formats.find((one) => one === props.format) ?? formats[0] ?? 'hex';
