@@ -69,6 +69,15 @@ describe('an approver', () => {
     });
   });
 
+  it('sees a long memo in full, and that a blockhash expires', () => {
+    const text = `${'x'.repeat(900)} end`;
+    const details = requestDetails(request(compile([call(MEMO, [...Buffer.from(text)])])));
+    expect(Object.fromEntries(details.map(({ name, values }) => [name, values]))).toMatchObject({
+      memos: [`"${text}"`],
+      warning: [expect.stringMatching(/about a minute.*use a durable nonce/)],
+    });
+  });
+
   it('is not told the owner of an account in a lookup table', () => {
     const { fields } = parse([create(), checked(7n, THIEF)], { table: [SHOP_TOKENS, THIEF] });
     expect(fields.actions).toEqual([expect.stringMatching(/in a lookup table$/)]);

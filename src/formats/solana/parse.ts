@@ -75,7 +75,7 @@ export function parseSolanaTransaction({
       tokenSources: tokenTransfers.map(({ from }) => from),
       tokenDestinations: tokenTransfers.map(({ to }) => to),
       tokenAmount: String(sumOf(tokenTransfers)),
-      memos: payment.memos.map((memo) => sanitizeText(new TextDecoder().decode(memo))),
+      memos: payment.memos.map((memo) => sanitizeText(new TextDecoder().decode(memo), memo.length)),
       resembles: sniffFormats(message, message.length).resembles,
     },
   };

@@ -8,6 +8,10 @@ import type { MessageInput, ParsedMessage } from '../../formats/types.ts';
 import { textsOf } from '../policy/formats/limit.ts';
 import { type Detail, listRow, row } from './detail.ts';
 
+const DURABLE = 'it has a durable nonce, and does not expire';
+const EXPIRING =
+  'Solana accepts it for only about a minute; if you need longer, ask the requester to use a durable nonce';
+
 export function solanaDetails(
   { message }: MessageInput,
   { fields }: ParsedMessage,
@@ -17,7 +21,7 @@ export function solanaDetails(
     listRow('pays', textsOf(fields.actions), '(only the fee)'),
     row('maximum fee', formatAmount(BigInt(String(fields.fee)), SOL)),
     ...(memos.length > 0 ? [listRow('memos', memos)] : []),
-    ...(fields.durable ? [row('warning', 'it has a durable nonce, and does not expire')] : []),
+    row('warning', fields.durable ? DURABLE : EXPIRING),
     row('account', String(fields.account)),
     // An approver needs the instructions to judge a program.
     ...(textsOf(fields.programs).length > 0 ? [row('message', message.toBase64())] : []),
