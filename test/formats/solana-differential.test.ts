@@ -108,7 +108,7 @@ const mutate = (bytes: Uint8Array, edits: { at: number; removed: number; added: 
   );
 const mutations = fc.array(mutation, { minLength: 1, maxLength: 2 });
 
-it('allows every ordinary payment, and reads what it accepts as @solana/kit does', () => {
+it('allows every ordinary payment, and reads what it accepts as @solana/kit does', async () => {
   const codec = kit.getCompiledTransactionMessageCodec();
   let accepted = 0;
   const check = (
@@ -159,7 +159,7 @@ it('allows every ordinary payment, and reads what it accepts as @solana/kit does
       ),
     });
   };
-  fc.assert(fc.property(payment, address, fc.boolean(), mutations, check), { numRuns, seed });
+  await fc.assert(fc.property(payment, address, fc.boolean(), mutations, check), { numRuns, seed });
   expect(accepted).toBeGreaterThan(numRuns / 10);
 }, 3_600_000);
 
@@ -213,7 +213,7 @@ const sumOf = (accounts: readonly string[], amountOf: (account: string) => bigin
 
 it.skipIf(lacksRuntimes())(
   'displays what LiteSVM takes from the account',
-  () => {
+  async () => {
     const { send, reset, tokensOf, balanceOf } = startChain();
     const ownTokens: readonly string[] = TOKENS.map(({ own }) => own.account);
     const executed = { payments: 0, tokenTransfers: 0, creations: 0 };
@@ -255,7 +255,7 @@ it.skipIf(lacksRuntimes())(
         executed.creations += Number(one.tokenTransfers.some(({ creation }) => creation !== null));
       }
     };
-    fc.assert(fc.property(payment, mutations, check), { numRuns: numRuns / 5, seed });
+    await fc.assert(fc.property(payment, mutations, check), { numRuns: numRuns / 5, seed });
     for (const count of Object.values(executed)) expect(count).toBeGreaterThan(numRuns / 100);
   },
   3_600_000,
