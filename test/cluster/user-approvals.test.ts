@@ -91,14 +91,17 @@ async function requestsOf(name: string): Promise<readonly Pending[]> {
   return (await listRequests(login.link.clusterId, hosts)).requests;
 }
 
-const pendingFor = (name: string): Promise<Pending> =>
+const waitingFor = async (name: string): Promise<readonly Pending[]> =>
+  (await requestsOf(name)).filter(({ view }) => view.state === 'waiting');
+
+const pendingFor = (name: string, key?: string): Promise<Pending> =>
   until(`a request for ${name}`, async () =>
-    (await requestsOf(name)).find(({ view }) => view.state === 'waiting'),
+    (await waitingFor(name)).find(({ view }) => view.key.name === (key ?? view.key.name)),
   );
 
-async function approve(name: string) {
+async function approve(name: string, key?: string) {
   const { login } = await clientOf(name);
-  const review = await reviewRequest(await pendingFor(name));
+  const review = await reviewRequest(await pendingFor(name, key));
   return { ...review, ...(await approveRequest(review, (ms) => login.signer(ms), '')) };
 }
 
@@ -185,6 +188,36 @@ it("one approver twice, the requester and the host's owner release nothing, and 
   expect(await host?.get<{ rows: AuditRow[] }>('/v1/audit?action=session.denied')).toMatchObject({
     rows: [{ key: 'team', details: { by: 'login p1', reason: 'not on a Friday' } }],
   });
+});
+
+/** Starts 300 signatures that need approval, and returns when the hosts have refused the excess. */
+async function flood(key: string, messageOf: (n: number) => Uint8Array): Promise<void> {
+  const abort = new AbortController();
+  const codes: string[] = [];
+  const calls = Array.from({ length: 300 }, (_, n) =>
+    library
+      .sign(key, messageOf(n), { signal: abort.signal })
+      .catch((thrown) => codes.push(toBzzzError(thrown).code)),
+  );
+  onTestFinished(async () => {
+    abort.abort();
+    await Promise.all(calls);
+    await until('the requests are canceled', async () => (await waitingFor('p0')).length === 0);
+  });
+  await until('the excess is refused', async () => codes.length >= 300 - 3 * 16);
+  expect(new Set(codes)).toEqual(new Set(['BUSY']));
+  await until('the others wait', async () => (await waitingFor('p0')).length === 3 * 16);
+}
+
+it("one key's waiting requests block no other key, and no approver", async () => {
+  await flood('team', (n) => utf8Bytes(`flood ${n}`));
+  await Promise.all(Array.from({ length: 100 }, (_, n) => sign('guarded', `other ${n}`)));
+  const signing = sign('one', 'other');
+  await approve('p0', 'one');
+  expect(await signing).toMatchObject({ decisions: [{ by: 'login p0' }] });
+  const decrypting = library.decrypt('secrets', await library.encrypt('secrets', 'plain'));
+  await approve('p0', 'secrets');
+  await decrypting;
 });
 
 it('follows the guide, with SSH keys and a prompt', async () => {
