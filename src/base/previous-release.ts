@@ -27,6 +27,18 @@ export const readByPreviousRelease = <T>(schema: T): T => schema;
  */
 export const SINGLE_ITEM_HOLDERS = { lackedTag: 'groups/1', batchPairs: 32 } as const;
 
+/**
+ * A holder of 0.7 refuses every request under a rule with one of these formats or limits. It accepts an
+ * access list that has such a rule, and then refuses everything that the user asks of that key. No host
+ * of 0.7 can read a key that requires a policy program. mpc/policy/spending-support.ts goes with this.
+ */
+export const WITHOUT_SPENDING = {
+  release: '0.7',
+  lackedTag: 'spending/1',
+  formats: ['sol-tx', 'btc-tx'],
+  limits: ['total', 'token-total', 'approvals'],
+} as const;
+
 /** A host of 0.7 requires this field in an announcement, but does not read it. */
 export const ANNOUNCED_CONFIG_HASH = { configHash: '' } as const;
 

@@ -254,7 +254,8 @@ export function isHostRefusal(method: string, path: string, error: BzzzError): b
   if (code === 'NOT_FOUND')
     return isKeyOperation(method, path) || routeOf(method, path).includes('{');
   if (code === 'NOT_A_VOTER') return true;
-  if (code === 'REFUSED_BY_POLICY' && details.rule === 'stopped') return failedBeforeHolders(error);
+  if (code === 'REFUSED_BY_POLICY' && (details.rule === 'stopped' || details.rule === 'no-program'))
+    return failedBeforeHolders(error);
   return code === 'NOT_A_READER' || code === 'NOT_A_MEMBER' || isRequesterRejected(error);
 }
 

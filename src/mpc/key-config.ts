@@ -34,6 +34,7 @@ export const limits = z.strictObject({
   messageBytes: messageBytes(LIMITS.largeMessageBytes),
   perMinute,
   namedTokens,
+  policyProgram: z.literal(true).exactOptional(),
 });
 /** Signing limits in version 1 key generation proposals. */
 export const limitsV1 = z.strictObject({

@@ -82,6 +82,11 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
     'program',
     () => 'check with the operators of those hosts which requests their policy program allows',
   ],
+  [
+    'no-program',
+    () =>
+      'run `sudo bzzz config set sessions.policy_program FILE --after-restart` on those holders, and restart their daemons',
+  ],
   ['form', (key) => `run \`bzzz key show ${key}\` to see the signing rules`],
   [
     'ca',
@@ -159,3 +164,10 @@ export function refusalHint(rule: unknown, key = 'NAME'): { readonly hint?: stri
   const hint = REFUSAL_HINTS.get(rule)?.(key);
   return hint === undefined ? {} : { hint };
 }
+
+/** The rules for signing and decrypting whose errors bring their own hints. */
+const OTHER_RULES: readonly unknown[] = ['total', 'approvals', 'purpose', 'unconverted'];
+
+/** @param rule comes from another host and may be any value. */
+export const isKnownRule = (rule: unknown): rule is string =>
+  REFUSAL_HINTS.has(rule) || OTHER_RULES.includes(rule);

@@ -176,6 +176,7 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
                 <Text of={warning} />
               </div>
             )),
+          'Policy program': limits.policyProgram ? 'Required on every holder' : undefined,
           'Size limit': limits.messageBytes && counted(limits.messageBytes, 'byte'),
           'Rate limit': limits.perMinute
             ? `${limits.perMinute} per minute for each requester`

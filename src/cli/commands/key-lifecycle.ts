@@ -19,6 +19,7 @@ import {
   guardOf,
   namedTokensOption,
   policyOption,
+  REQUIRE_PROGRAM,
   type RuleOptions,
   ruleList,
 } from '../terminal/key-options.ts';
@@ -72,6 +73,7 @@ interface RulesOptions extends RuleOptions, GuardOptions {
   readonly maxMessage?: string;
   readonly maxRate?: string;
   readonly namedTokens?: boolean;
+  readonly requirePolicyProgram?: boolean;
 }
 
 /** Parses a limit. `none` removes it. */
@@ -84,6 +86,7 @@ function rulesOf({
   maxMessage,
   maxRate,
   namedTokens,
+  requirePolicyProgram: policyProgram,
   allow,
   ...rest
 }: RulesOptions): object {
@@ -93,6 +96,7 @@ function rulesOf({
     ...(maxMessage === undefined ? {} : { messageBytes: limitOf('--max-message', maxMessage) }),
     ...(maxRate === undefined ? {} : { perMinute: limitOf('--max-rate', maxRate) }),
     ...(namedTokens === undefined ? {} : { namedTokens }),
+    ...(policyProgram === undefined ? {} : { policyProgram }),
   };
   const guard = guardOf(rest);
   const rules = {
@@ -176,6 +180,8 @@ on either the old or the new epoch when they reconnect.`,
     )
     .option('--max-message <bytes>', 'Maximum message size, or `none`')
     .option('--max-rate <n>', 'Maximum requests per minute for each requester, or `none`')
+    .option(...REQUIRE_PROGRAM)
+    .option('--no-require-policy-program', 'Let holders without a policy program use the key')
     .addOption(policyOption())
     .addOption(namedTokensOption())
     .option('--no-named-tokens', 'Convert a key that accepts only named tokens')

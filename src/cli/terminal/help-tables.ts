@@ -28,6 +28,7 @@ const REFUSAL_RULES: readonly HelpRow[] = [
   ['unconverted', 'The key has `--policy approve` or `--named-tokens`, and must be converted.'],
   ['approvals', 'The approvers did not allow the request.'],
   ['program', 'The policy program did not allow the request.'],
+  ['no-program', 'The key requires a policy program, and the holder has none.'],
   [
     'approver',
     'A token of this name has approved the replacement, or a guarded key lacks valid approvals.',

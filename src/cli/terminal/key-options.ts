@@ -43,6 +43,11 @@ export const APPROVALS = [
   'Number of other users who must approve each request (implies --guard)',
 ] as const;
 
+export const REQUIRE_PROGRAM = [
+  '--require-policy-program',
+  'Make a holder without a policy program refuse every request',
+] as const;
+
 export interface GuardOptions {
   readonly guard?: boolean;
   readonly approvals?: string;
@@ -71,6 +76,7 @@ interface KeyConfigOptions extends GuardOptions {
   readonly maxMessage?: string;
   readonly maxRate?: string;
   readonly namedTokens?: boolean;
+  readonly requirePolicyProgram?: boolean;
 }
 
 /**
@@ -84,6 +90,7 @@ export function keyConfigFields({
   maxMessage,
   maxRate,
   namedTokens,
+  requirePolicyProgram: policyProgram,
   ...rest
 }: KeyConfigOptions) {
   const guard = guardOf(rest);
@@ -93,6 +100,7 @@ export function keyConfigFields({
       : { messageBytes: parseInteger('--max-message', maxMessage) }),
     ...(maxRate === undefined ? {} : { perMinute: parseInteger('--max-rate', maxRate) }),
     ...(namedTokens ? { namedTokens } : {}),
+    ...(policyProgram ? { policyProgram } : {}),
   };
   return {
     ...(purpose === undefined ? {} : { purpose }),
@@ -136,6 +144,7 @@ export function addNewKeyOptions(command: Command): Command {
     .option('--requester <hosts>', 'Hosts that may use the key (default: the holders)', commaList)
     .option('--max-message <bytes>', 'Maximum message size')
     .option('--max-rate <n>', 'Maximum requests per minute for each requester')
+    .option(...REQUIRE_PROGRAM)
     .addOption(policyOption().hideHelp())
     .addOption(namedTokensOption())
     .option('--ephemeral', 'Allow fewer persistent holders than the threshold')

@@ -8,7 +8,7 @@ import type { HostAddress } from '../../access/types.ts';
 import { differingField } from '../../base/canonical-json.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { newRuleTexts } from '../../mpc/policy/formats/new-rules.ts';
-import { withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
+import { withDefaultLimits, withoutFalse } from '../../mpc/policy/suite-limits.ts';
 import { resolveMember } from '../../roster/reference.ts';
 import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import { configOf, differenceOf, type Key } from '../confirmed-key.ts';
@@ -163,7 +163,6 @@ export const withRuleDefaults = <R extends Pick<Partial<Request>, 'allow' | 'sui
  */
 export function expectedConfig(body: Omit<Request, keyof Holders>, stored?: Key['allow']): object {
   const { suite, policy, purpose = '', guard = null, ca = null, allow } = body;
-  const { namedTokens, ...limits } = body.limits ?? {};
   return {
     suite,
     // The serving host's setting is the default.
@@ -172,10 +171,7 @@ export function expectedConfig(body: Omit<Request, keyof Holders>, stored?: Key[
     guard,
     ca,
     allow: allow ? newRuleTexts(allow, suite as Key['suite'], { stored }) : null,
-    limits: withDefaultLimits(suite as Key['suite'], {
-      ...limits,
-      ...(namedTokens && { namedTokens }),
-    }),
+    limits: withDefaultLimits(suite as Key['suite'], withoutFalse(body.limits)),
   } satisfies Record<
     Exclude<keyof Request, keyof Holders | 'ephemeral' | 'meta' | 'timeoutMs'>,
     unknown

@@ -19,7 +19,11 @@ import {
   prepareSigning,
   verifyWithOptions,
 } from '../../mpc/policy/request-options.ts';
-import { checkSuiteOptions, withDefaultLimits } from '../../mpc/policy/suite-limits.ts';
+import {
+  checkSuiteOptions,
+  withDefaultLimits,
+  withoutFalse,
+} from '../../mpc/policy/suite-limits.ts';
 import { KEY_NAME } from '../../mpc/proposal.ts';
 import { optionFields } from '../../mpc/signing-options.ts';
 import { resolveMember } from '../../roster/reference.ts';
@@ -77,7 +81,6 @@ function newKey(body: unknown): Entry {
   const requesters = request.requesters?.length
     ? request.requesters.map(idOf)
     : parties.map(({ peerId }) => peerId);
-  const { namedTokens, ...limits } = request.limits ?? {};
   const pair = newKeyPair(suite.name);
   const publicKey = suite.publicKeyBytes(pair.groupKey);
   const identity = { name, suite: suite.name, keyId: toHex(sha256(publicKey)) as KeyId };
@@ -94,7 +97,7 @@ function newKey(body: unknown): Entry {
     purpose,
     requesters: [...new Set(requesters)].sort(),
     policy,
-    limits: withDefaultLimits(suite.name, { ...limits, ...(namedTokens && { namedTokens }) }),
+    limits: withDefaultLimits(suite.name, withoutFalse(request.limits)),
     guard: guard ?? undefined,
     ca,
     allow: allow && newRuleTexts(allow, suite.name),

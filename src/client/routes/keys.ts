@@ -13,7 +13,12 @@ export interface KeysRoutes {
       purpose?: string;
       requesters?: string[];
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      limits?: {
+        messageBytes?: number;
+        perMinute?: number;
+        namedTokens?: boolean;
+        policyProgram?: boolean;
+      };
       guard?: { approvals: number } | null;
       allow?: string[];
       ca?:
@@ -68,7 +73,12 @@ export interface KeysRoutes {
       purpose?: string;
       requesters?: string[];
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      limits?: {
+        messageBytes?: number;
+        perMinute?: number;
+        namedTokens?: boolean;
+        policyProgram?: boolean;
+      };
       guard?: { approvals: number } | null;
       timeoutMs?: number;
     };
@@ -85,7 +95,12 @@ export interface KeysRoutes {
       purpose?: string;
       requesters?: string[];
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      limits?: {
+        messageBytes?: number;
+        perMinute?: number;
+        namedTokens?: boolean;
+        policyProgram?: boolean;
+      };
       guard?: { approvals: number } | null;
       allow?: string[];
       ca?:
@@ -211,6 +226,7 @@ export interface KeysRoutes {
         messageBytes?: number | null;
         perMinute?: number | null;
         namedTokens?: boolean | null;
+        policyProgram?: boolean | null;
       };
       allow?: string[] | null;
       ca?:

@@ -287,7 +287,12 @@ export interface NodeRoutes {
       purpose?: string;
       requesters?: string[];
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      limits?: {
+        messageBytes?: number;
+        perMinute?: number;
+        namedTokens?: boolean;
+        policyProgram?: boolean;
+      };
       guard?: { approvals: number };
       allow?: string[];
       meta?: string;
@@ -308,7 +313,12 @@ export interface NodeRoutes {
       purpose?: string;
       requesters?: string[];
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      limits?: {
+        messageBytes?: number;
+        perMinute?: number;
+        namedTokens?: boolean;
+        policyProgram?: boolean;
+      };
       guard?: { approvals: number } | null;
       allow?: string[];
       ephemeral?: boolean;

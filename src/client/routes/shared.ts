@@ -214,7 +214,12 @@ export type Key = {
   purpose: string;
   requesters: string[];
   policy: 'auto' | 'approve';
-  limits: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+  limits: {
+    messageBytes?: number;
+    perMinute?: number;
+    namedTokens?: boolean;
+    policyProgram?: boolean;
+  };
   allow?: string[];
   ca?:
     | { kind: 'ssh' }
@@ -241,7 +246,12 @@ export type KeyTerms = {
   parties: Holder[];
   requesters: string[];
   policy: 'auto' | 'approve';
-  limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+  limits?: {
+    messageBytes?: number;
+    perMinute?: number;
+    namedTokens?: boolean;
+    policyProgram?: boolean;
+  };
   guard?: { approvals: number };
   ca?:
     | { kind: 'ssh' }

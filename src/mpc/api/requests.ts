@@ -102,6 +102,7 @@ export const rulesRequest = z.strictObject({
       messageBytes: z.number().nullable().optional(),
       perMinute: z.number().nullable().optional(),
       namedTokens: z.boolean().nullable().optional(),
+      policyProgram: z.boolean().nullable().optional(),
     })
     .optional()
     .meta({ description: 'Signing limits. Set a limit to null to remove it.' }),

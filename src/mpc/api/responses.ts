@@ -35,6 +35,9 @@ export const limits = z.strictObject({
   messageBytes: z.number().exactOptional(),
   perMinute: z.number().exactOptional(),
   namedTokens: z.boolean().exactOptional(),
+  policyProgram: z.boolean().exactOptional().meta({
+    description: 'Whether a holder without a policy program refuses to use the key',
+  }),
 });
 
 /**

@@ -85,19 +85,20 @@ export function checkLimits(
   requested: SigningLimits | undefined,
   maxBytes: number = LIMITS.largeMessageBytes,
 ): SigningLimits | undefined {
-  const { messageBytes, perMinute, namedTokens } = requested ?? {};
+  const { messageBytes, perMinute, namedTokens, policyProgram } = requested ?? {};
   const check = (what: string, n: number | undefined, max: number): void => {
     if (n === undefined || (Number.isInteger(n) && n >= 1 && n <= max)) return;
     throw badRequest(`${what}: ${n}`, `specify an integer from 1 to ${max}`);
   };
   check('invalid maximum message size', messageBytes, maxBytes);
   check('invalid number of requests per minute', perMinute, LIMITS.requestsPerMinute);
-  if (messageBytes === undefined && perMinute === undefined && !namedTokens) return undefined;
-  return {
+  const limits = {
     ...(messageBytes === undefined ? {} : { messageBytes }),
     ...(perMinute === undefined ? {} : { perMinute }),
     ...(namedTokens ? { namedTokens } : {}),
+    ...(policyProgram ? { policyProgram } : {}),
   };
+  return Object.keys(limits).length === 0 ? undefined : limits;
 }
 
 /** Returns the sorted requesters of a key. The default is the hosts that hold a share. */

@@ -6,18 +6,20 @@
  * At most 4 instances run at once, and up to 64 further requests wait in FIFO order. A request is
  * denied if the queue is full or if it has waited 2 s.
  *
- * The hook fails closed: a program that hangs, crashes or is missing denies the request.
+ * The hook fails closed: a program that hangs, crashes or is missing denies the request. A key can
+ * require a program, so that a holder on which none is configured refuses too.
  * @module
  */
-import type { RequestId, SessionId } from '../../base/brands.ts';
+import type { PeerId, RequestId, SessionId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import type { EcdsaHash, RequestSummary } from '../../formats/types.ts';
+import { refusalHint } from '../request-errors.ts';
 import { optionFields } from '../signing-options.ts';
-import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
+import type { KeyInfo, PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import type { SigningRequest } from './request.ts';
 
 /** The JSON line that the program reads from stdin. The field names are a public interface. */
@@ -73,6 +75,23 @@ function policyInput(
     what,
     ...(meta === undefined ? {} : { meta }),
   };
+}
+
+/**
+ * A requester without a share needs no program, because it has no say in the result.
+ * @throws REFUSED_BY_POLICY if the key requires a program, and this holder has none.
+ */
+export function checkHasProgram(
+  { name, limits, parties }: KeyInfo,
+  host: { readonly policyProgram?: PolicyHook; readonly signer: { readonly peerId: PeerId } },
+): void {
+  if (!limits?.policyProgram || host.policyProgram !== undefined) return;
+  if (!parties.some(({ peerId }) => peerId === host.signer.peerId)) return;
+  const message = `key ${name} requires a policy program, but this host has none`;
+  throw new BzzzError('REFUSED_BY_POLICY', message, {
+    ...refusalHint('no-program', name),
+    details: { rule: 'no-program' },
+  });
 }
 
 /** Calls {@link runProgram} for a signing request. */

@@ -59,3 +59,7 @@ export function checkSuiteOptions(suite: SuiteName, options: Options): void {
     );
   }
 }
+
+/** Returns requested limits as a key has them, which omits a flag that is off. */
+export const withoutFalse = (limits: SigningLimits = {}): SigningLimits =>
+  Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== false));

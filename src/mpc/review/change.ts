@@ -106,6 +106,10 @@ const LIMIT_ROWS: Readonly<Record<LimitName, (limits: Limits) => readonly [strin
     amount(perMinute, 'request', ' per minute per requester'),
   ],
   namedTokens: ({ namedTokens }) => ['clients', namedTokens ? 'only named tokens' : 'any client'],
+  policyProgram: ({ policyProgram }) => [
+    'policy program',
+    policyProgram ? 'required on every holder' : 'not required',
+  ],
 };
 
 const limits: Comparison = ({ limits: before = {} }, { limits: after = {} }) =>

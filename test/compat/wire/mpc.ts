@@ -987,6 +987,11 @@ export const payloads: Record<string, Samples> = {
   },
   'key change': {
     rules: sample({ keyId: createdId, number: 1, terms }, () => change.body, decodeChange),
+    'required policy program': sample(
+      { terms: { limits: { policyProgram: true } } },
+      () => createChange(key, 0, { ...terms, limits: { policyProgram: true } }).body,
+      decodeChange,
+    ),
     retirement: sample(
       { number: 1, terms: null },
       () => createChange(key, 0, null).body,

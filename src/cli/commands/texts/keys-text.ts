@@ -43,6 +43,7 @@ export const limitRows = ({
         ] as const,
       ]),
   ...(limits.namedTokens ? [['clients', 'only named tokens'] as const] : []),
+  ...(limits.policyProgram ? [['policy program', 'required on every holder'] as const] : []),
   ...(guard ? [['guard', guardText(guard)] as const] : []),
   ...(owner
     ? [['owner', visible(`users with keys:${owner.prefix} (created by ${owner.user})`)] as const]

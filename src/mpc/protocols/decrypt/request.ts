@@ -22,6 +22,7 @@ import {
 } from '../../policy/guard.ts';
 import { checkAge } from '../../policy/max-age.ts';
 import { checkMember, checkRequester } from '../../policy/policy.ts';
+import { checkHasProgram } from '../../policy/policy-program.ts';
 import { checkConverted } from '../../policy/removed-rules.ts';
 import { decryptionSummary } from '../../review/decryption.ts';
 import type { Services } from '../../runtime/services.ts';
@@ -96,6 +97,7 @@ export function checkMayDecrypt(
   checkRequester(entry.key, requester, 'decrypt with');
   checkConverted(entry.key);
   checkInUse(entry, deps);
+  checkHasProgram(entry.key, deps);
   checkAge(entry, deps.keyring, options.settings.current.keyMaxAge, deps.clock.wallMs());
   return entry.key;
 }
