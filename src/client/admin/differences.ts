@@ -5,7 +5,7 @@
  */
 import type { SignedList } from '../../access/list.ts';
 import { credentialText } from '../../access/list-rules.ts';
-import { findUser, keyIdIn } from '../../access/permissions.ts';
+import { findUser, keyIdIn, permissionsOf, prefixesOf } from '../../access/permissions.ts';
 import type { AccessList, User } from '../../access/types.ts';
 import { escapeText } from '../../base/escape.ts';
 import { isoTime } from '../../base/iso-time.ts';
@@ -59,13 +59,23 @@ export function differences(before: AccessList | undefined, after: AccessList): 
   return lines.map(escapeText);
 }
 
+/** The keys for which a rule or a label may limit what a `keys:` permission allows. */
+export const limitedKeys = (user: User): readonly string[] =>
+  prefixesOf(user).length === 0
+    ? []
+    : [
+        ...user.allow.map(([key]) => key),
+        ...permissionsOf(user).flatMap((one) => ('label' in one && 'key' in one ? one.key : [])),
+      ];
+
 /** Whether a host that misses the change would allow something that the new list does not. */
 export const withdrawsRights = (before: AccessList, after: AccessList): boolean =>
   after.quorum > before.quorum ||
   before.keys.some(([name, keyId]) => keyIdIn(after, name) !== keyId) ||
   before.users.some((old) => {
     const user = findUser(after, old.name);
-    return endOf(user) < endOf(old) || without(grantsOf(old), grantsOf(user)).length > 0;
+    const loses = endOf(user) < endOf(old) || without(grantsOf(old), grantsOf(user)).length > 0;
+    return loses || (user !== undefined && without(limitedKeys(user), limitedKeys(old)).length > 0);
   });
 
 export interface Revival {

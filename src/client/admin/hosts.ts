@@ -33,6 +33,7 @@ export interface ClusterKey {
   readonly allow?: readonly string[] | undefined;
   /** Set for a managed CA. */
   readonly ca?: object | undefined;
+  readonly parties?: readonly { readonly peerId: string }[] | undefined;
 }
 
 /** One host, without failover. */
@@ -45,6 +46,8 @@ export interface ListHost extends Member {
   /** Success is the host's confirmation. */
   submit(list: SignedList, signal: AbortSignal): Promise<void>;
   keys(signal: AbortSignal): Promise<readonly ClusterKey[]>;
+  /** The other members, with the tags among their announced capabilities. */
+  peers(signal: AbortSignal): Promise<readonly { peerId: string; capabilities: string[] }[]>;
 }
 
 /** The lists that this client has verified. The last one is the latest. */

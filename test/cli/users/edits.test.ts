@@ -18,6 +18,7 @@ import { fileInstallation, firstInstallation } from '../../../src/cli/commands/u
 import { formatYaml } from '../../../src/cli/commands/users/list-yaml.ts';
 import { statusOf } from '../../../src/cli/commands/users/show.ts';
 import { differences, withdrawsRights } from '../../../src/client/admin/differences.ts';
+import type { ClusterKey } from '../../../src/client/admin/hosts.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
 import { exported, FIRST, lab, minus, plus, RELEASE } from './lab.ts';
 
@@ -216,6 +217,58 @@ describe('adding and editing users', () => {
       '  + may read:a\\u202eb',
     ]);
     expect(withdrawsRights(list, next)).toBe(true);
+  });
+});
+
+describe('limiting a user', () => {
+  const RULE = 'sol-tx:value=1sol,fee=0.001sol,path=any';
+  const limit = (rule = RULE) => editUser('shop', { add: { allow: [['release', rule]] } });
+  async function withShop(may: string, key: Partial<ClusterKey> = {}) {
+    const cluster = lab();
+    for (const host of cluster.hosts) host.clusterKeys = [{ ...RELEASE, ...key }];
+    await cluster.ada.run(addUser(user('shop', { may: [may] })));
+    return cluster;
+  }
+
+  it('replaces the unlimited permission', async () => {
+    const { ada, attic } = await withShop('sign:release');
+    await ada.run(limit());
+    expect(findUser(attic.head.list, 'shop')).toMatchObject({
+      may: [],
+      allow: [['release', RULE]],
+    });
+  });
+
+  it("fails if a host misses the first limit on a key's owner", async () => {
+    const { ada, shed } = await withShop('keys:rel');
+    shed.isOnline = false;
+    await expect(ada.run(limit())).rejects.toThrow('shed did not confirm');
+  });
+
+  it("warns that removing an owner's last rule lifts the limit", async () => {
+    const { ada } = await withShop('keys:rel');
+    await ada.run(limit());
+    await ada.run(editUser('shop', { remove: { allow: ['release'] } }));
+    expect(ada.reviewed.at(-1)?.warnings.join()).toContain('so keys:rel allows everything');
+  });
+
+  it('needs holders that know the rule', async () => {
+    const parties = [{ peerId: 'peer-attic' }, { peerId: 'peer-shed' }];
+    const { ada, attic, cellar } = await withShop('keys:rel', { parties });
+    attic.announced = [{ peerId: 'peer-shed', capabilities: [] }];
+    await expect(ada.run(limit())).rejects.toThrow('needs a newer version of bzzz on shed');
+    await ada.run(limit('jws:iss=lab,aud=wiki,max=1h,claim=none,path=m'));
+    cellar.announced = [{ peerId: 'peer-shed', capabilities: ['spending/1'] }];
+    await ada.run(limit());
+  });
+
+  it("does not take the token from the key's rule, because that would allow nothing", async () => {
+    const mint = 'EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v';
+    const allow = [`sol-tx:value=1sol,fee=0.01sol,token=${mint},token-to=any,token-amount=9`];
+    const { ada } = await withShop('sign:release', { allow });
+    await expect(ada.run(limit('sol-tx:token-amount=5'))).rejects.toThrow('allows no token');
+    await ada.run(limit(`sol-tx:token=${mint},token-amount=5`));
+    await ada.run(limit('sol-tx:value=0.5sol,path=m/0/*'));
   });
 });
 

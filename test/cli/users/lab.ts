@@ -56,6 +56,7 @@ export class FakeHost implements ListHost {
   isOnline = true;
   members: readonly Member[] = [];
   clusterKeys = [RELEASE, BACKUPS];
+  announced: { peerId: string; capabilities: string[] }[] = [];
   #replica = createReplica({ current: undefined, log: [], suspension: undefined }, []);
   #lists: SignedList[] = [];
 
@@ -96,6 +97,11 @@ export class FakeHost implements ListHost {
   async keys() {
     this.#connect();
     return this.clusterKeys;
+  }
+
+  async peers() {
+    this.#connect();
+    return this.announced;
   }
 
   #connect(): void {

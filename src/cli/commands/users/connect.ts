@@ -54,8 +54,10 @@ const keysSchema = z.array(
     guard: z.object({ approvals: z.int() }).optional(),
     allow: z.array(z.string()).optional(),
     ca: z.object({}).optional(),
+    parties: z.array(z.object({ peerId: name })).max(LIMITS.parties),
   }),
 );
+const peersSchema = z.array(z.object({ peerId: name, capabilities: z.array(name) }));
 
 function validated<T>(schema: z.ZodType<T>, response: unknown): T {
   const parsed = schema.safeParse(response);
@@ -114,6 +116,9 @@ function listHost(
           ? { ...key, fingerprint: keyFingerprint(sshKeyBlob(Buffer.from(publicKey, 'hex'))) }
           : key,
       );
+    },
+    async peers(signal) {
+      return validated(peersSchema, await client.until(signal).invoke('GET /v1/peers'));
     },
   };
 }

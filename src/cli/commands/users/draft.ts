@@ -11,16 +11,17 @@ import {
   isExpired,
   keyIdIn,
   keyNamesOf,
+  matchingPrefix,
   ownsPrefix,
   permissionsOf,
   prefixesOf,
 } from '../../../access/permissions.ts';
 import type { AccessList, User } from '../../../access/types.ts';
-import type { KeyId } from '../../../base/brands.ts';
+import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { quoteIfOdd } from '../../../base/escape.ts';
-import { rulesOf } from '../../../client/admin/differences.ts';
+import { limitedKeys, rulesOf } from '../../../client/admin/differences.ts';
 import {
   type AdminDeps,
   askAll,
@@ -29,6 +30,8 @@ import {
   mainFailure,
 } from '../../../client/admin/hosts.ts';
 import { checkSameKey } from '../../../client/known-names.ts';
+import { parseRule } from '../../../mpc/policy/formats/rule-text.ts';
+import { isSpendingRule, requireTag } from '../../../mpc/policy/spending-support.ts';
 import { checkGrants } from './grants.ts';
 
 /** `keys` may lack names that the users' permissions have. */
@@ -112,6 +115,8 @@ export async function resolveDraft(
     warnings.push(...missingSlashes(gained), ...sharedPrefixes(gained, draft));
     return checkGrants(user, additions(stored && findUser(stored, user.name), gained), keys);
   });
+  await checkHolders(deps, [...answers.keys()], added, keys);
+  warnings.push(...users.flatMap((user) => liftedLimits(current?.list, user)));
   for (const [name, id] of losingApprovers) {
     const needed = findKey(answers, name, id)?.guard?.approvals ?? 0;
     const left = approvers(draft.users, name);
@@ -127,6 +132,46 @@ export async function resolveDraft(
     );
   }
   return { resolved: { quorum: draft.quorum, users, keys: [...ids] }, warnings };
+}
+
+/**
+ * Checks that the holders of each key can enforce the new rules for it. No host reports on itself, so
+ * the only host that responds is taken to support them.
+ * @throws the errors of `requireTag`.
+ */
+async function checkHolders(
+  deps: AdminDeps,
+  hosts: readonly ListHost[],
+  added: readonly User[],
+  keys: ReadonlyMap<string, ClusterKey>,
+): Promise<void> {
+  const rules = added
+    .flatMap(({ allow }) => allow)
+    .filter(([name, rule]) => keys.has(name) && isSpendingRule(parseRule(rule)));
+  if (rules.length === 0) return;
+  const { answers, failures } = await askAll(deps, hosts, (host, signal) => host.peers(signal));
+  if (answers.size === 0) throw mainFailure(failures);
+  const reports = Map.groupBy([...answers.values()].flat(), ({ peerId }) => peerId);
+  const supports = (peer: string, tag: string): boolean =>
+    reports.get(peer)?.some(({ capabilities }) => capabilities.includes(tag)) ?? true;
+  const nameOf = (peer: string): string =>
+    deps.hosts.find(({ peerId }) => peerId === peer)?.name ?? peer;
+  for (const [name, rule] of rules) {
+    const holders = keys.get(name)?.parties?.map(({ peerId }) => peerId as PeerId) ?? [];
+    requireTag(`rule ${rule}`, holders, { tags: { supports }, nameOf });
+  }
+}
+
+/** For the owner of a key, removing the last rule looks like a withdrawal, but is a grant. */
+function liftedLimits(current: AccessList | undefined, user: User): readonly string[] {
+  const old = current && findUser(current, user.name);
+  const lifted = new Set(old && limitedKeys(old)).difference(new Set(limitedKeys(user)));
+  return [...lifted].flatMap((name) => {
+    const prefix = matchingPrefix(prefixesOf(user), name);
+    return prefix === undefined
+      ? []
+      : `this removes the last limit of user ${user.name} on key ${name}, so keys:${prefix} allows everything that the key's own rules allow`;
+  });
 }
 
 /** Returns the keys for which a user loses a credential, a permission or time. */

@@ -134,11 +134,14 @@ export const editUser =
       ];
     };
     const end = expires === undefined ? old.expires : expires;
+    // A new rule replaces the unlimited permission, which cannot exist beside it.
+    const isReplaced = (text: string): boolean =>
+      !add.may?.includes(text) && (add.allow ?? []).some(([key]) => text === `sign:${key}`);
     const user: User = {
       name,
       admin: admin ?? old.admin,
       credentials: edited('credentials', 'credential', credentialNames),
-      may: edited('may', 'permission', (text) => [text]),
+      may: edited('may', 'permission', (text) => [text]).filter((text) => !isReplaced(text)),
       allow: edited('allow', 'rule', (pair) => [pair.join('='), pair[0]]),
       ...(typeof end === 'number' && { expires: end }),
     };

@@ -4,10 +4,11 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import { DEFAULT_PURPOSES } from '../../../formats/x509-ids.ts';
 import type { SuiteName } from '../../../threshold/suite-names.ts';
 import type { FormatRule } from '../../types.ts';
 import { valuesOf } from './limit.ts';
-import { covers } from './limits.ts';
+import { covers, limitOf } from './limits.ts';
 import { impliesEveryPath } from './path-limit.ts';
 import { parseRules, ruleText } from './rule-text.ts';
 import { formatFaults, ruleFaults } from './warnings.ts';
@@ -22,18 +23,29 @@ export interface RuleContext {
 const withDefaultPath = (rule: FormatRule, suite: SuiteName): FormatRule =>
   impliesEveryPath(rule, suite) ? { ...rule, limits: [...rule.limits, ['path', 'm']] } : rule;
 
-/** Whether a rule still has a fault if it inherits the limits of each of the key's rules. */
-function hasOpenGap(rule: FormatRule, keyRules: readonly FormatRule[]): boolean {
-  const inherited = ({ limits }: FormatRule): FormatRule['limits'] =>
-    limits.filter(([name]) => valuesOf(rule, name).length === 0);
-  const covering = keyRules.filter((other) => covers(other, rule.form));
-  return (
-    covering.length === 0 ||
-    covering.some(
-      (other) =>
-        formatFaults({ ...rule, limits: [...rule.limits, ...inherited(other)] }).length > 0,
-    )
+/**
+ * Returns the limits of a key's rule that a user's rule need not repeat. If the user's rule omits a
+ * limit that has a default, it keeps that default, and inherits only the values that the default allows.
+ * Without `token` or `call` it moves no tokens, so the limits on tokens do not apply either.
+ */
+function inherited(rule: FormatRule, { limits }: FormatRule): FormatRule['limits'] {
+  const missing = limits.filter(([name]) => valuesOf(rule, name).length === 0);
+  const binding = missing.filter(([name, value]) =>
+    name === 'purpose' ? DEFAULT_PURPOSES.includes(value) : !limitOf(rule.form, name)?.hasDefault,
   );
+  const hasTokens = !missing.some(([name]) => name === 'token' || name === 'call');
+  return binding.filter(([name]) => hasTokens || !name.startsWith('token-'));
+}
+
+/** Returns the faults that a rule has, even with the limits of one of the key's rules. */
+function openFaults(rule: FormatRule, keyRules: readonly FormatRule[]): readonly string[] {
+  const own = formatFaults(rule);
+  const covering = keyRules.filter((other) => covers(other, rule.form));
+  if (own.length === 0 || covering.length === 0) return own;
+  const remaining = covering.flatMap((other) =>
+    formatFaults({ ...rule, limits: [...rule.limits, ...inherited(rule, other)] }),
+  );
+  return [...new Set(remaining)];
 }
 
 /**
@@ -52,8 +64,7 @@ export function newRules(
   );
   const rules = [...new Map(given.map((rule) => [ruleText(rule), rule])).values()];
   for (const rule of rules.filter((one) => !isStored(one))) {
-    const gaps = hasOpenGap(rule, keyRules) ? formatFaults(rule) : [];
-    const faults = [...gaps, ...ruleFaults(rule, rules)];
+    const faults = [...openFaults(rule, keyRules), ...ruleFaults(rule, rules)];
     if (faults.length === 0) continue;
     throw new BzzzError('BAD_REQUEST', `rule ${ruleText(rule)} ${faults.join('; it ')}`, {
       why: 'a new rule must not allow more than it appears to',
