@@ -86,6 +86,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejected signing requests because its queue was full"
           runbook: Spread the requests over several hosts, or lower their rate
+      # A series starts with its first refusal, which `increase` does not see.
+      - alert: BzzzRefusedByPolicy
+        expr: |
+          sum by (job, instance, key, rule) (
+            increase(bzzz_refused_requests_total[10m]) > 0
+            or (bzzz_refused_requests_total unless bzzz_refused_requests_total offset 10m)
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports refused requests for key {{ $labels.key }} (rule {{ $labels.rule }})"
+          runbook: "Run `bzzz audit --outcome refused` for the user. If its login may be stolen, run `bzzz user remove NAME`."
       - alert: BzzzKeyOverdue
         expr: bzzz_keys_overdue > 0
         for: 2m

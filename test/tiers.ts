@@ -173,6 +173,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'mpc/service/groups',
   'mpc/service/long-history',
   'mpc/service/pairs',
+  'mpc/service/required-program',
   'node/failed-writes/services.long',
   'node/long-roster',
   'node/records/capacity.long',

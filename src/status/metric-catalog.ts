@@ -73,6 +73,7 @@ export const SAMPLE: MetricsInput = {
     waiting: 3,
     dropped: 4,
   },
+  refusals: [{ key: 'wallet', rule: 'total', role: 'requester', count: 5 }],
   simple: METRICS.map(({ read: _read, ...figure }) => ({
     ...figure,
     samples: figure.label === undefined ? 1 : new Map([['x', 1]]),

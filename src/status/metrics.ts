@@ -7,6 +7,7 @@ import type { BackendMetrics } from '../base/backend-meter.ts';
 import type { BlocksStatus } from '../dht/blocks/blocks.ts';
 import type { BlockCounterName } from '../dht/blocks/counters.ts';
 import type { HealthStatus } from '../dht/health.ts';
+import type { RefusalCount } from '../mpc/policy/refusals.ts';
 import type { PartyStats } from '../mpc/service/party.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendView } from '../schemas/schemas.ts';
@@ -23,6 +24,7 @@ export interface MetricsInput {
   /** Event counters of the record store. */
   readonly records: ReadonlyMap<string, number>;
   readonly sessions: PartyStats;
+  readonly refusals: readonly RefusalCount[];
   /** The state of the block store, and the event counters of block exchange. */
   readonly content: {
     readonly status: BlocksStatus;
@@ -49,6 +51,11 @@ export function prometheusText(input: MetricsInput): string {
   const records = text.counter('bzzz_record_events_total', 'Total number of record store events');
   for (const [event, n] of input.records) records.add(n, { event });
   sessions(input.sessions, text);
+  const refused = text.counter(
+    'bzzz_refused_requests_total',
+    'Total number of requests to sign or decrypt that were refused by policy, by key, rule and the role of this host',
+  );
+  for (const { count, ...labels } of input.refusals) refused.add(count, labels);
   content(input.content, text);
   for (const reading of input.simple) writeSimple(reading, text);
   return `${text}`;
@@ -236,6 +243,7 @@ export function metricsInput(node: Node): MetricsInput {
     health: healthOf(node),
     records: records.counters.snapshot(),
     sessions: party.stats(),
+    refusals: party.refusals.counts(),
     content: { status: blocks.status(), events: blocks.counters.snapshot() },
     simple: readMetrics(node),
   };

@@ -91,6 +91,15 @@ const SCENARIOS: readonly Scenario[] = [
     firing: during('BzzzAuditLost'),
   },
   {
+    name: 'a key refuses its first request, and five more an hour later',
+    series: {
+      ...RUNNING,
+      [`bzzz_refused_requests_total${on('a', ',key="pay",rule="total",role="requester"')}`]:
+        '_x10 1x59 6x60',
+    },
+    firing: { 9: [], 11: ['BzzzRefusedByPolicy a'], 30: [], 72: ['BzzzRefusedByPolicy a'], 90: [] },
+  },
+  {
     name: 'node_exporter uses much memory, but the daemon does not',
     series: {
       ...RUNNING,

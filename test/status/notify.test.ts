@@ -4,9 +4,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
 import { type Warning, warning } from '../../src/base/warning.ts';
 import { WARNING_IDS, WARNINGS } from '../../src/base/warning-ids.ts';
 import { EVENTS_HELP } from '../../src/cli/commands/texts/notify-help.ts';
+import { Refusals } from '../../src/mpc/policy/refusals.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { type BodyFormat, encodeBody, formatFor } from '../../src/status/notify/formats.ts';
 import {
@@ -17,6 +19,7 @@ import {
   warningNotification,
 } from '../../src/status/notify/messages.ts';
 import { OutageTracker } from '../../src/status/notify/notifier.ts';
+import { RefusalDigest } from '../../src/status/notify/refusal-digest.ts';
 import { WarningTracker } from '../../src/status/notify/warning-tracker.ts';
 import { post, WEBHOOK_LIMITS, Webhook } from '../../src/status/notify/webhook.ts';
 import { auditWarnings } from '../../src/status/storage-warnings.ts';
@@ -25,6 +28,43 @@ import { until } from '../support/cluster.ts';
 import { assessedKey, type Hosts, link, QUIET_FACTS } from '../support/key-facts.ts';
 import { startReceiver } from '../support/webhook-receiver.ts';
 import { quietLogger } from '../support/world.ts';
+
+describe('refusals', () => {
+  const refusal = (rule: unknown) =>
+    new BzzzError('REFUSED_BY_POLICY', 'cannot sign SECRET', { details: { rule: rule as string } });
+  function watched() {
+    const [refusals, digest] = [new Refusals(), new RefusalDigest()];
+    refusals.listeners.add((one) => digest.add(one));
+    return { refusals, take: (minutes: number) => digest.take(minutes * 60_000, 'attic') };
+  }
+
+  it('are sent at once, and a flood of them every ten minutes, without their reasons', () => {
+    const { refusals, take } = watched();
+    expect(take(0)).toEqual([]);
+    refusals.add('pay', 'requester', refusal('total'));
+    const [first] = take(1);
+    expect(first?.text).toMatch(/^attic reports 1 refused request for key pay \(rule total\)/);
+    const flood = Array.from({ length: 10_000 }, (_, i) => {
+      refusals.add(`k${i}`, 'holder', refusal('form'));
+      return take(1 + i / 1_000);
+    });
+    expect(flood.flat()).toEqual([]);
+    const [second] = take(11);
+    expect([second?.count, second?.refusals?.length]).toEqual([10_000, 20]);
+    expect(JSON.stringify([first, second])).not.toContain('SECRET');
+    expect(take(60)).toEqual([]);
+  });
+
+  it('have a bounded number of series, whatever the keys and the rules that holders report', () => {
+    const { refusals } = watched();
+    for (let i = 0; i < 10_000; i++) refusals.add(`k${i}`, 'requester', refusal(`rule ${i}`));
+    refusals.add('k0', 'requester', new BzzzError('BUSY', 'busy'));
+    const counts = refusals.counts();
+    expect(counts).toHaveLength(201);
+    expect(counts[0]).toEqual({ key: 'k0', rule: 'other', role: 'requester', count: 1 });
+    expect(counts.at(-1)).toMatchObject({ key: '(other)', count: 9_800 });
+  });
+});
 
 describe('warnings', () => {
   /** Returns a function that lets seconds pass with these warnings, and returns what is sent. */

@@ -7,6 +7,7 @@
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import type { ShareStore } from '../keys/share-store.ts';
 import type { RateLimiter } from '../policy/rate.ts';
+import type { Refusals } from '../policy/refusals.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
 
 export interface Services {
@@ -18,6 +19,7 @@ export interface Services {
   readonly shares: ShareStore;
   /** Recent request counts, for rate limits. */
   readonly rates: RateLimiter;
+  readonly refusals: Refusals;
   readonly certificates: {
     /**
      * Fetches the key certificates (signed public records of keys) that `peer` has and this host

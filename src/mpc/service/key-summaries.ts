@@ -12,7 +12,7 @@ import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStatus } from '../keys/share-store.ts';
 import { type Usability, usabilityOf } from '../keys/usability.ts';
 import type { Assessment } from '../redundancy/assessment.ts';
-import type { FormatRule, Guard, PolicyMode } from '../types.ts';
+import type { FormatRule, Guard, PolicyMode, SigningLimits } from '../types.ts';
 import { assess } from './key-health.ts';
 
 /** The basic facts of a key, and the status of this host's share. */
@@ -22,6 +22,7 @@ export interface KeySummary {
     readonly policy?: PolicyMode;
     readonly guard?: Guard | undefined;
     readonly ca?: { readonly kind: 'x509' | 'ssh' } | undefined;
+    readonly limits?: SigningLimits | undefined;
     /** A pending key has its rules as text. */
     readonly allow?: readonly (FormatRule | string)[] | undefined;
   };

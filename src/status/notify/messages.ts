@@ -9,11 +9,12 @@ import type { User } from '../../access/types.ts';
 import type { TokenInfo } from '../../auth/token-store.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { requesterText } from '../../base/caller-text.ts';
-import { counted } from '../../base/counted.ts';
+import { counted, truncatedList } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { publicFields, sentenceOf, type Warning } from '../../base/warning.ts';
 import { SEVERITIES } from '../../base/warning-ids.ts';
 import type { CaProblem } from '../../ca/health.ts';
+import type { RefusalCount } from '../../mpc/policy/refusals.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
@@ -58,6 +59,7 @@ export interface Notification {
   readonly event:
     | 'approval.pending'
     | 'roster.pending'
+    | 'request.refused'
     | 'host.down'
     | 'host.back'
     | 'test'
@@ -77,6 +79,7 @@ export interface Notification {
   readonly tokens?: readonly object[];
   readonly users?: readonly object[];
   readonly warnings?: readonly Warning[];
+  readonly refusals?: readonly RefusalCount[];
 }
 
 export const MAX_LISTED = 20;
@@ -158,6 +161,21 @@ export function approvalNotification(
       meta: one.meta && redactText(one.meta),
     })),
   };
+}
+
+/**
+ * The reason of a refusal can quote the message, so only the name of its rule is sent.
+ * @param refusals the first of `count` requests, grouped.
+ */
+export function refusalNotification(
+  refusals: readonly RefusalCount[],
+  count: number,
+  host: string,
+): Notification {
+  const causes = [...new Set(refusals.map(({ key, rule }) => `key ${key} (rule ${rule})`))];
+  const problem = `${host} reports ${counted(count, 'refused request')} for ${truncatedList(causes, MAX_DESCRIBED)}`;
+  const text = `${inert(problem)}. For details, run \`bzzz audit --outcome refused\``;
+  return { event: 'request.refused', text, count, refusals };
 }
 
 /** The command is the only markup, and its peer ID has been validated. */

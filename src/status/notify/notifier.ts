@@ -55,6 +55,7 @@ import {
   tokenNotification,
   userNotification,
 } from './messages.ts';
+import { RefusalDigest } from './refusal-digest.ts';
 import { WarningTracker } from './warning-tracker.ts';
 import { failureCause, isDelivered, post, WEBHOOK_LIMITS, Webhook } from './webhook.ts';
 
@@ -244,6 +245,7 @@ class Notifier {
   readonly #rosterChanges = new Debouncer();
   readonly #expiries = new ExpiryTracker();
   readonly #warnings = new WarningTracker();
+  readonly #refusals = new RefusalDigest();
   readonly #timer: Timer;
   readonly #cleanups: readonly Cancel[];
   #batch: PendingApproval[] = [];
@@ -267,6 +269,7 @@ class Notifier {
     const queue = events.subscribe();
     this.#cleanups = [
       () => events.release(queue),
+      node.party.refusals.listeners.add((refusal) => this.#refusals.add(refusal)),
       every(coarseClock(clock), CHECK_MS, () => this.#check()),
     ];
     void (async () => {
@@ -303,7 +306,8 @@ class Notifier {
       ownName(this.#node),
       ignoreWarnings,
     );
-    for (const notification of [...all, ...expiries]) this.#send(notification);
+    const refusals = this.#refusals.take(deps.clock.now(), ownName(this.#node));
+    for (const notification of [...all, ...expiries, ...refusals]) this.#send(notification);
     this.#checkRosterChanges();
     if (deps.clock.now() >= this.#warningsDueMs) void this.#checkWarnings(notifyDelay);
   }

@@ -21,11 +21,14 @@ fields lists the first 20:
   tokens    id, name and expiresAt
   warnings  id, severity, text, remedy and any command
   keys      name, keyId, threshold, spare, verified and any remedy
+  refusals  key, rule, role and count, as in the metric bzzz_refused_requests_total
 In text, names and notes are escaped so that they cannot mention a channel or become a link.
 Programs should read the other fields.
 
 Events without a delay:
   approval.pending      A request of the kind sign, decrypt, change or replacement waits.
+  request.refused       Requests to sign or decrypt were refused by policy. Each host sends its
+                        own, and then collects further ones for 10 minutes.
   token.expiring, token.expired, test
 After 6 seconds:
   roster.pending        A change of the members waits for a second host's approval.

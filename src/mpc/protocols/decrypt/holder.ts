@@ -93,6 +93,7 @@ export class Holder {
       if (thrown instanceof BzzzError && thrown.code === 'REFUSED_BY_POLICY') {
         const refusal = { code: thrown.code, message: thrown.message, rule: thrown.details.rule };
         this.counters.add('refused');
+        if (from !== this.#services.self) this.#services.refusals.add(key.name, 'holder', thrown);
         deps.emit('key.decrypt-refused', {
           ...eventOf(request),
           ...reportedUser(origin.by),

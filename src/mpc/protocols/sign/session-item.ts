@@ -122,7 +122,14 @@ export class SessionItem {
     } catch (thrown) {
       this.verdict = { error: toBzzzError(thrown) };
     }
+    if (this.verdict.error) this.countRefusal(this.verdict.error);
     return this.verdict.error;
+  }
+
+  /** `Party` counts the requests of this host's own clients, once each. */
+  countRefusal(error: BzzzError): void {
+    const { self, refusals } = this.#context;
+    if (this.via !== self) refusals.add(this.content.key.name, 'holder', error);
   }
 
   /** Calls back with the first outcome, at once if there is one. */
