@@ -69,6 +69,8 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     "Fewer than a threshold of a key's holders are online, ready and have their share. See docs/how-to/troubleshooting.md.",
   'policy-program':
     'This host refuses to sign or decrypt, because its policy program is missing, damaged, not executable or writable by other users. See docs/how-to/policy-program.md.',
+  'key-needs-program':
+    'A key requires a policy program, and fewer than a threshold of its holders have one. Only `doctor` checks this. See docs/how-to/policy-program.md.',
   'self-accused':
     'This host violated the protocol in a session, and is not ready until it restarts.',
   'key-overdue':
@@ -189,6 +191,10 @@ export const WARNING_CAUSES: Readonly<Record<WarningId, string>> = {
     'A key or CA was created with hosts that left before the cluster was hardened, so one compromised host may have forged it.',
   'key-unguarded':
     'A key or CA has no guard. In a cluster with users, a terminal shows it as a warning, and it has `"level": "warning"`, because one compromised host can use the key. The exit code stays the same. If you chose `--no-guard`, add the ID to `node.ignore_warnings`, which silences it for all keys.',
+  'key-unlimited':
+    'A stolen login or token could empty a wallet key, because no rule of the key or the user has a total, approvals or a list of recipients. A terminal shows it as a warning, but the exit code stays the same. See docs/reference/doctor-findings.md.',
+  'no-policy-program':
+    "Only some of a key's holders have a policy program. See docs/how-to/policy-program.md.",
   'no-recovery-keys':
     'A host has no recovery list, so snapshots lack its shares and its keys are not protected. See docs/how-to/back-up.md.',
   'key-needs-refresh':

@@ -1,6 +1,7 @@
 /**
  * Checks the items of the production checklist that only a host itself can see: where its passphrase
- * is, and whether it saves snapshots. Members exchange the results for `bzzz doctor`.
+ * is, and whether it saves snapshots and runs a policy program.
+ * Members exchange the results for `bzzz doctor`.
  * @module
  */
 import { stat, statfs } from 'node:fs/promises';
@@ -12,7 +13,8 @@ import { plainHostKeys } from '../storage/host-keys.ts';
 
 type Files = Pick<Config, 'dataDir' | 'keyPassphraseFile'>;
 
-interface Snapshots {
+interface Features {
+  readonly hasPolicyProgram: boolean;
   readonly hasRecoveryList: boolean;
   readonly isAutomatic: boolean;
 }
@@ -22,10 +24,11 @@ const MEMORY_FILE_SYSTEMS = [0x0102_1994, 0x8584_58f6];
 /** `bzzz key passphrase` gives this name to a credential that no TPM protects. */
 const CREDENTIAL_WITHOUT_TPM = /^\/run\/credentials\/[^/]+\/disk-passphrase-/;
 
-export async function hostGaps(files: Files, snapshots: Snapshots): Promise<readonly HostGap[]> {
-  const gaps = await passphraseGaps(files);
-  if (!snapshots.hasRecoveryList) return [...gaps, 'no-recovery-keys'];
-  return snapshots.isAutomatic ? gaps : [...gaps, 'snapshots-manual'];
+export async function hostGaps(files: Files, features: Features): Promise<readonly HostGap[]> {
+  const gaps = [...(await passphraseGaps(files))];
+  if (!features.hasPolicyProgram) gaps.push('no-policy-program');
+  if (!features.hasRecoveryList) return [...gaps, 'no-recovery-keys'];
+  return features.isAutomatic ? gaps : [...gaps, 'snapshots-manual'];
 }
 
 async function passphraseGaps({ keyPassphraseFile, dataDir }: Files): Promise<readonly HostGap[]> {

@@ -7,6 +7,7 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { graceMs } from '../base/overload.ts';
+import { WITHOUT_SPENDING } from '../base/previous-release.ts';
 import type { WarningId } from '../base/warning-ids.ts';
 import { isRefreshable } from '../mpc/keys/delegates.ts';
 import { hostPortOf } from '../net/common/host-port.ts';
@@ -17,7 +18,8 @@ import { addressesToDial } from '../net/peering/dial-order.ts';
 import type { Node } from '../node/node.ts';
 import { shortNameOf } from '../roster/reference.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
-import { type ChecklistFacts, checklistNotes } from './doctor/checklist.ts';
+import { type ChecklistFacts, checklistNotes, missingProgramWarnings } from './doctor/checklist.ts';
+import { unlimitedKeys } from './doctor/unlimited-keys.ts';
 import { restBlockers } from './rest-blockers.ts';
 import type { RiskFacts } from './risk-facts.ts';
 import { progressOf } from './step-facts.ts';
@@ -46,6 +48,7 @@ export async function nodeFacts(context: WarningContext): Promise<NodeFacts> {
   const { steps, absent, facts } = progress;
   // Scripts may wait for these findings, and they agree with the steps.
   const risks = progress.risks.filter((id) => !KEPT_FINDINGS.includes(id));
+  const checklist = facts && checklistFacts(node, facts, members, gaps);
   return {
     peerId: self,
     version: deps.version,
@@ -68,8 +71,11 @@ export async function nodeFacts(context: WarningContext): Promise<NodeFacts> {
     members,
     steps,
     absent,
-    checklistNotes: facts ? checklistNotes(checklistFacts(node, facts, members, gaps)) : [],
-    warnings: await warningsOf(context, { ...progress, risks }),
+    checklistNotes: checklist ? checklistNotes(checklist) : [],
+    warnings: [
+      ...(await warningsOf(context, { ...progress, risks })),
+      ...(checklist ? missingProgramWarnings(checklist) : []),
+    ],
   };
 }
 
@@ -89,33 +95,38 @@ async function lostFiles({ node }: WarningContext): Promise<Partial<NodeFacts>> 
 }
 
 function checklistFacts(
-  { roster, party }: Node,
+  { roster, party, network, deps }: Node,
   { hosts, access }: RiskFacts,
   members: readonly MemberFacts[],
   ownGaps: readonly HostGap[],
 ): ChecklistFacts {
   const gapsOf = new Map(members.map(({ peerId, gaps }) => [peerId, gaps]));
   gapsOf.set(roster.self, ownGaps);
+  // A key without `health` is still being generated.
+  const keys = party.keySummaries().flatMap(({ key, health }) => (health ? { key, health } : []));
   return {
     isHardened: roster.view.hardenedAt !== undefined,
     accessList: access?.list,
     hasAccessProblem: Boolean(access?.problems.size),
-    // A key without `health` is still being generated.
-    keys: party.keySummaries().flatMap(({ key, health }) =>
-      health === undefined
-        ? []
-        : {
-            name: health.reference,
-            isGuarded: key.guard !== undefined,
-            needsRefresh: health.protection?.state === 'needs-refresh',
-            isRefreshable: isRefreshable(key),
-            holders: key.parties.map(({ peerId }) => peerId),
-          },
-    ),
+    keys: keys.map(({ key, health }) => ({
+      name: health.reference,
+      isGuarded: key.guard !== undefined,
+      needsRefresh: health.protection?.state === 'needs-refresh',
+      isRefreshable: isRefreshable(key),
+      holders: key.parties.map(({ peerId }) => peerId),
+      threshold: key.threshold,
+      needsProgram: key.limits?.policyProgram === true,
+    })),
+    unlimitedKeys: unlimitedKeys(party.keysInUse(), access?.list, deps.clock.wallMs()),
     unverifiedKeys: party.unverifiedKeys(),
     hosts: hosts
       .filter(({ peerId }) => roster.view.members.get(peerId as PeerId)?.role === 'persistent')
-      .map(({ peerId, name }) => ({ peerId, name, gaps: gapsOf.get(peerId) })),
+      .map(({ peerId, name }) => ({
+        peerId,
+        name,
+        gaps: gapsOf.get(peerId),
+        isPreviousRelease: !network.tags.supports(peerId as PeerId, WITHOUT_SPENDING.lackedTag),
+      })),
   };
 }
 

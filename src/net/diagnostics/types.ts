@@ -124,6 +124,7 @@ export const HOST_GAPS = [
   'no-passphrase',
   'passphrase-on-disk',
   'plain-identity',
+  'no-policy-program',
 ] as const satisfies readonly NoteId[];
 export type HostGap = (typeof HOST_GAPS)[number];
 

@@ -8,11 +8,14 @@
 import { addOwnerAdvice, ownerlessCredentials } from '../../access/claims.ts';
 import { maySignLists } from '../../access/list-rules.ts';
 import type { AccessList } from '../../access/types.ts';
+import { compareText } from '../../base/bytes.ts';
 import { truncatedList } from '../../base/counted.ts';
 import { OFF_CLUSTER, PASSPHRASE_HELP, SET_PASSPHRASE } from '../../base/hints.ts';
+import { quoting, type Warning, warning } from '../../base/warning.ts';
 import type { UnverifiedKey } from '../../mpc/api/responses.ts';
 import { UNVERIFIED_REMEDY } from '../../mpc/key-origin.ts';
 import type { HostGap, Note } from '../../net/diagnostics/types.ts';
+import type { UnlimitedKey } from './unlimited-keys.ts';
 
 export interface ChecklistKey {
   /** The key's name, or its id if commands would not find the key by name. */
@@ -24,6 +27,8 @@ export interface ChecklistKey {
   readonly isRefreshable: boolean;
   /** Peer ids. */
   readonly holders: readonly string[];
+  readonly threshold: number;
+  readonly needsProgram: boolean;
 }
 
 interface ChecklistHost {
@@ -31,6 +36,8 @@ interface ChecklistHost {
   readonly name: string;
   /** Undefined if the host is offline. */
   readonly gaps: readonly HostGap[] | undefined;
+  /** Set if the host would not report the lack of a policy program. */
+  readonly isPreviousRelease?: boolean;
 }
 
 export interface ChecklistFacts {
@@ -42,6 +49,7 @@ export interface ChecklistFacts {
   readonly keys: readonly ChecklistKey[];
   /** The keys that one host may have forged before the hardening. */
   readonly unverifiedKeys: readonly Pick<UnverifiedKey, 'name' | 'holders'>[];
+  readonly unlimitedKeys: readonly UnlimitedKey[];
   /** The persistent hosts, which may include this one. */
   readonly hosts: readonly ChecklistHost[];
 }
@@ -116,6 +124,70 @@ function guards({ keys, accessList }: ChecklistFacts): Note | undefined {
   };
 }
 
+function spendingLimits({ unlimitedKeys: keys }: ChecklistFacts): Note | undefined {
+  const [first] = keys.toSorted((a, b) => compareText(a.name, b.name));
+  if (first === undefined) return undefined;
+  const users = [...new Set(keys.flatMap((key) => key.users))].map((name) => ({ name }));
+  const who = [
+    ...(users.length > 0 ? [`${users.length === 1 ? 'user' : 'users'} ${namesOf(users)}`] : []),
+    ...(keys.some(({ isGuarded }) => !isGuarded) ? ["the hosts' own clients"] : []),
+  ];
+  const { name, example } = first;
+  const onHolders = `\`sudo bzzz key rules ${name} --allow '${example}'\` on enough of the key's holders`;
+  const replace = first.hasUserRules ? ` --remove-allow ${name}` : '';
+  const command = first.isGuarded
+    ? `\`bzzz user edit ${first.users[0]} --allow '${name}=${example}'${replace}\`, or ${onHolders}`
+    : onHolders;
+  return {
+    id: 'key-unlimited',
+    level: 'warning',
+    text: `${keysAre(keys)} open to payments without a total limit or approvals, by ${who.join(' and ')}`,
+    remedy: `with your own amounts and any limits that you already have, run ${command}${keys.length > 1 ? '; do the same for the other keys, and create new ones with such a rule' : ''}`,
+  };
+}
+
+/** Returns, for each key, the holders that are known to lack a policy program. */
+function programGaps(facts: ChecklistFacts) {
+  const lacking = hostsWith(facts, 'no-policy-program');
+  const having = facts.hosts.filter(
+    (host) => host.gaps && !host.isPreviousRelease && !lacking.includes(host),
+  );
+  return facts.keys.map((key) => {
+    const holds = ({ peerId }: ChecklistHost): boolean => key.holders.includes(peerId);
+    const hosts = lacking.filter(holds);
+    const isUnusable = key.needsProgram && key.holders.length - hosts.length < key.threshold;
+    const isPartial = !isUnusable && hosts.length > 0 && (key.needsProgram || having.some(holds));
+    return { ...key, hosts, isUnusable, isPartial };
+  });
+}
+
+const SET_PROGRAM = 'sudo bzzz config set sessions.policy_program FILE --after-restart';
+
+const hostsOf = (keys: readonly { readonly hosts: Named }[]): string =>
+  namesOf([...new Set(keys.flatMap(({ hosts }) => hosts))]);
+
+function policyPrograms(facts: ChecklistFacts): Note | undefined {
+  const keys = programGaps(facts).filter(({ isPartial }) => isPartial);
+  if (keys.length === 0) return undefined;
+  const optional = keys.filter(({ needsProgram }) => !needsProgram);
+  const require = `; then run \`sudo bzzz key rules ${argumentFor(optional)} --require-policy-program\` on enough of the key's holders, so that no host signs without one`;
+  return {
+    id: 'no-policy-program',
+    level: 'warning',
+    text: `${keysAre(keys)} checked by a policy program on only some holders, and not on ${hostsOf(keys)}`,
+    remedy: `run \`${SET_PROGRAM}\` there, and restart the daemon${optional.length > 0 ? require : ''}`,
+  };
+}
+
+/** Unlike the notes, this is a finding. */
+export function missingProgramWarnings(facts: ChecklistFacts): readonly Warning[] {
+  const keys = programGaps(facts).filter(({ isUnusable }) => isUnusable);
+  if (keys.length === 0) return [];
+  const text = `${keysAre(keys)} unusable, because the required policy program is not set on ${hostsOf(keys)}`;
+  const fix = quoting('run', SET_PROGRAM, ' there, and restart the daemon');
+  return [warning('key-needs-program', text, fix)];
+}
+
 function recoveryKeys(facts: ChecklistFacts): Note | undefined {
   const hosts = hostsWith(facts, 'no-recovery-keys');
   if (hosts.length === 0) return undefined;
@@ -179,6 +251,8 @@ const RULES: readonly ChecklistRule[] = [
   origins,
   administrators,
   guards,
+  spendingLimits,
+  policyPrograms,
   recoveryKeys,
   refreshes,
   automaticSnapshots,

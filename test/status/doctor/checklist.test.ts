@@ -11,6 +11,7 @@ import {
   type ChecklistFacts,
   type ChecklistKey,
   checklistNotes,
+  missingProgramWarnings,
 } from '../../../src/status/doctor/checklist.ts';
 import { notesOf } from '../../../src/status/doctor/notes.ts';
 import { admin, firstList, user } from '../../access/support.ts';
@@ -29,6 +30,8 @@ const key = (name: string, changes: Partial<ChecklistKey> = {}): ChecklistKey =>
   needsRefresh: false,
   isRefreshable: true,
   holders: NAMES,
+  threshold: 2,
+  needsProgram: false,
   ...changes,
 });
 
@@ -38,6 +41,7 @@ const SAFE: ChecklistFacts = {
   accessList: listOf(admin('ada'), admin('max')),
   keys: [key('release')],
   unverifiedKeys: [],
+  unlimitedKeys: [],
   ...hosts({}),
 };
 
@@ -149,6 +153,7 @@ it('has one note of each kind for a new cluster with 1,000 keys, equal on every 
     accessList: undefined,
     hasAccessProblem: false,
     unverifiedKeys: [],
+    unlimitedKeys: [],
     keys: Array.from({ length: 1_000 }, (_, i) => key(`k${i}`, { isGuarded: false })),
     ...hosts({ attic: gaps, cellar: gaps, shed: gaps }),
   };
@@ -161,8 +166,38 @@ it('has one note of each kind for a new cluster with 1,000 keys, equal on every 
   expect(checklistNotes({ ...facts, ...reversed })).toEqual(notes);
 });
 
+describe('policy programs', () => {
+  const without = (...names: string[]) =>
+    hosts(Object.fromEntries(names.map((name) => [name, ['no-policy-program']])));
+  const required = { keys: [key('pay', { needsProgram: true })] };
+  const findings = (changes: Partial<ChecklistFacts>) =>
+    missingProgramWarnings({ ...SAFE, ...changes }).map(({ text }) => text);
+
+  it('are reported if only some holders have one', () => {
+    expect(lines(without(...NAMES))).toEqual([]);
+    expect(lines({ ...without('shed'), keys: [key('a', { holders: ['attic'] })] })).toEqual([]);
+    expect(lines(without('cellar', 'shed')).join()).toMatch(
+      /^no-policy-program .* not on cellar, shed .*key rules release --require-policy-program/,
+    );
+  });
+
+  it('are not assumed on a host that cannot report their absence', () => {
+    const all = without('cellar', 'shed').hosts;
+    expect(lines({ hosts: all.map((host) => ({ ...host, isPreviousRelease: true })) })).toEqual([]);
+  });
+
+  it('are a finding if a key requires them, and too few holders have one', () => {
+    expect(findings({ ...required, ...without('shed') })).toEqual([]);
+    expect(lines({ ...required, ...without('shed') }).join()).toContain('not on shed');
+    expect(findings(without(...NAMES))).toEqual([]);
+    expect(findings({ ...required, ...without('cellar', 'shed') })).toEqual([
+      'key pay is unusable, because the required policy program is not set on cellar, shed',
+    ]);
+  });
+});
+
 describe("a host's own gaps", () => {
-  const AUTOMATIC = { hasRecoveryList: true, isAutomatic: true };
+  const AUTOMATIC = { hasRecoveryList: true, isAutomatic: true, hasPolicyProgram: true };
   function directory(parent: string): string {
     const dir = mkdtempSync(join(parent, 'bzzz-gaps-'));
     onTestFinished(() => rmSync(dir, { recursive: true }));
@@ -174,7 +209,7 @@ describe("a host's own gaps", () => {
   it('include a missing passphrase, and one reason for missing snapshots', async () => {
     const files = { dataDir: '/nowhere', keyPassphraseFile: undefined };
     const gaps = (hasRecoveryList: boolean) =>
-      hostGaps(files, { hasRecoveryList, isAutomatic: false });
+      hostGaps(files, { ...AUTOMATIC, hasRecoveryList, isAutomatic: false });
     expect(await gaps(false)).toEqual(['no-passphrase', 'no-recovery-keys']);
     expect(await gaps(true)).toEqual(['no-passphrase', 'snapshots-manual']);
   });
