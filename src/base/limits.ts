@@ -134,8 +134,12 @@ export const LIMITS = {
   metaBytes: 256,
   /** The highest request rate that a key configuration can allow. */
   requestsPerMinute: 60_000,
-  /** Pairs of key and requester for which a node tracks the request rate (LRU). */
-  ratedRequesters: 16_384,
+  /** The token buckets that a node keeps for its keys (LRU). */
+  rateBuckets: 16_384,
+  /** The longest period of a total in a signing rule. */
+  totalPeriodMs: 366 * 86_400_000,
+  /** The payments that count toward one key's totals. A payment counts once for each total. */
+  ledgerEntries: 500_000,
   /** Messages up to this size are passed to an external policy program. */
   policyMessageBytes: 65_536,
   policyReasonBytes: 200,

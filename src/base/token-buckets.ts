@@ -45,11 +45,6 @@ export class TokenBuckets {
     return Math.ceil(Math.max(0, -tokens) * rate.everyMs);
   }
 
-  /** Discards the bucket's tokens. */
-  empty(name: string, now: Millis): void {
-    this.#buckets.set(name, { tokens: 0, at: now });
-  }
-
   #tokens(name: string, { burst, everyMs }: Rate, now: Millis): number {
     const known = this.#buckets.get(name);
     return known === undefined ? burst : Math.min(burst, known.tokens + (now - known.at) / everyMs);

@@ -58,6 +58,7 @@ const IS_CONFIRMED = {
   commitmentRound: false,
   unverifiedHolders: false,
   guardWarnings: false,
+  totals: false,
   ruleWarnings: false,
   existedInFull: false,
 } satisfies Record<keyof Key, boolean>;

@@ -102,6 +102,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ['ca-unvalidated', () => 'check that every holder can reach the names, and start a new order'],
   ['role', () => 'try again when `bzzz roster` shows the same members on every host'],
   ['rate', (key) => `wait a minute and try again; \`bzzz key show ${key}\` shows the rate limit`],
+  ['total', (key) => `run \`bzzz key show ${key}\` to see what remains of each total`],
   ['stanzas', (key) => `raise the limit with \`bzzz key rules ${key} --max-rate N\``],
   [
     'size',

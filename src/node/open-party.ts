@@ -66,6 +66,7 @@ export async function openParty(core: Core, deps: Deps): Promise<Party> {
       restoration: store.root.sub(RESTORATION_TABLE),
       hostState: () => deps.snapshots().hostState.encoded(),
       seals: store.root.sub(SEALS_TABLE),
+      ledgers: store.root.sub('ledgers'),
       imports: store.root.sub('imports'),
       keystore,
       protection,

@@ -178,9 +178,7 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
             )),
           'Policy program': limits.policyProgram ? 'Required on every holder' : undefined,
           'Size limit': limits.messageBytes && counted(limits.messageBytes, 'byte'),
-          'Rate limit': limits.perMinute
-            ? `${limits.perMinute} per minute for each requester`
-            : 'None',
+          'Rate limit': limits.perMinute ? `${limits.perMinute} per minute` : 'None',
           'Pending changes': key.changes?.map(({ sessionId }) => (
             <Command key={sessionId} text={`bzzz session show ${sessionId.slice(0, 16)}`} />
           )),

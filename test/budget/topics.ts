@@ -42,6 +42,7 @@ import { protectionRpc, replacementMessage } from '../../src/mpc/replacement/wir
 import { decisionMessage } from '../../src/mpc/runtime/decisions.ts';
 import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
 import { signEvent } from '../../src/mpc/sessions/events.ts';
+import { readRpc, writeRpc } from '../../src/mpc/spending/wire.ts';
 import { type Announcement, signAnnouncement } from '../../src/net/announcement.ts';
 import { channelWire } from '../../src/net/channels.ts';
 import { endorseRpc } from '../../src/roster/endorsements.ts';
@@ -508,6 +509,32 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     (_n, world) => sealSetsRpc.request.encode({ v: 1, keyId: keyOf(world).keyId, host: null }),
     () => sealSetsRpc.response.encode({ v: 1, sets: [], hostSeal: null }),
   ),
+  'mpc/ledger-read': ask(
+    (n, world) =>
+      readRpc.request.encode({
+        keyId: keyOf(world).keyId,
+        kind: 'totals',
+        cursor: { log: '', position: n },
+        lock: n % 2 === 0,
+      }),
+    (n) =>
+      readRpc.response.encode({
+        entries: ledgerEntries(n),
+        cursor: { log: '', position: n },
+        isEnd: false,
+        token: null,
+      }),
+  ),
+  'mpc/ledger-write': ask(
+    (n, world) =>
+      writeRpc.request.encode({
+        keyId: keyOf(world).keyId,
+        kind: 'totals',
+        entries: ledgerEntries(n),
+        token: null,
+      }),
+    () => writeRpc.response.encode({ wasLocked: false }),
+  ),
   'mpc/recheck': {
     via: 'send',
     request: (n, world) =>
@@ -675,6 +702,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       }),
   ),
 };
+
+function ledgerEntries(n: number): [string, string, string, number][] {
+  return many(64, (i) => ['account', hex(n + i), '1', 60_000]);
+}
 
 function hostReport(n: number): Uint8Array {
   const snapshot = { createdAtMs: n, coverage: new Uint8Array(65_536) };

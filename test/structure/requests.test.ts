@@ -303,6 +303,11 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
     'is replaced by its host, but not with an identity key alone',
   ],
   [['mpc/seal-sets'], 'mpc/redundancy/seals', 'come from peers, and only verified ones are taken'],
+  [
+    ['mpc/ledger-read', 'mpc/ledger-write'],
+    'mpc/service/spending',
+    'takes entries only from holders and requesters',
+  ],
   [['mpc/recheck'], 'mpc/redundancy/machine', 'are paced when a host floods this one with hints'],
   [
     ['mpc/nonces'],
@@ -317,7 +322,7 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
   [
     ['mpc/decrypt'],
     'mpc/service/decryption',
-    'counts points against the rate limit of each requester',
+    'counts points against the rate limit of the key',
   ],
   [
     ['mpc/import'],

@@ -243,7 +243,12 @@ export const getKey = operation({
   retry: 'always',
   trust: 'confirmed',
   response: s.key,
-  run: ({ node }, { params }) => node.party.key(params.name ?? ''),
+  run: async ({ node }, { params: { name = '' }, grant }) => {
+    const own = loginOf(grant)?.user;
+    const maySee = (user: string): boolean => own === undefined || own.admin || own.name === user;
+    const totals = await node.party.totals(name, maySee);
+    return { ...node.party.key(name), ...(totals.length > 0 && { totals }) };
+  },
 });
 
 const exportKey = operation({

@@ -31,7 +31,7 @@ export class Reviewer {
   readonly #state: CaState;
   readonly #replication: Replication;
   readonly #deps: CaDeps;
-  readonly #maintenance = new TokenBuckets(LIMITS.ratedRequesters);
+  readonly #maintenance = new TokenBuckets(LIMITS.rateBuckets);
 
   constructor(state: CaState, replication: Replication, deps: CaDeps) {
     this.#state = state;

@@ -179,7 +179,7 @@ on either the old or the new epoch when they reconnect.`,
       commaList,
     )
     .option('--max-message <bytes>', 'Maximum message size, or `none`')
-    .option('--max-rate <n>', 'Maximum requests per minute for each requester, or `none`')
+    .option('--max-rate <n>', 'Maximum requests per minute, on all hosts together, or `none`')
     .option(...REQUIRE_PROGRAM)
     .option('--no-require-policy-program', 'Let holders without a policy program use the key')
     .addOption(policyOption())

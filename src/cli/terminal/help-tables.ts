@@ -24,6 +24,7 @@ const REFUSAL_RULES: readonly HelpRow[] = [
   ['size', 'The request violates `--max-message`.'],
   ['rate', 'The request violates `--max-rate`.'],
   ['form', 'No signing rule allows the message.'],
+  ['total', 'The payment would exceed a total in the rules of the key or the user.'],
   ['stanzas', 'An age file has more stanzas than `--max-rate` allows in a minute.'],
   ['unconverted', 'The key has `--policy approve` or `--named-tokens`, and must be converted.'],
   ['approvals', 'The approvers did not allow the request.'],

@@ -143,7 +143,7 @@ export function addNewKeyOptions(command: Command): Command {
     .option('--purpose <text>', 'Purpose of the key')
     .option('--requester <hosts>', 'Hosts that may use the key (default: the holders)', commaList)
     .option('--max-message <bytes>', 'Maximum message size')
-    .option('--max-rate <n>', 'Maximum requests per minute for each requester')
+    .option('--max-rate <n>', 'Maximum requests per minute, on all hosts together')
     .option(...REQUIRE_PROGRAM)
     .addOption(policyOption().hideHelp())
     .addOption(namedTokensOption())

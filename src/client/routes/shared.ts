@@ -236,6 +236,14 @@ export type Key = {
   unverifiedHolders?: string[];
   guardWarnings?: string[];
   ruleWarnings?: string[];
+  totals?: {
+    rule: string;
+    user?: string;
+    limit: string;
+    spent: string;
+    remaining: string;
+    text: string;
+  }[];
   imported: boolean;
   existedInFull?: true;
   taproot?: { outputKey: string; scriptPubKey: string };

@@ -183,6 +183,16 @@ const redundancy = z.strictObject({
 });
 export type RedundancyView = ViewOf<typeof redundancy>;
 
+const total = z.strictObject({
+  rule: z.string(),
+  user: z.string().optional().meta({ description: "Present if the rule is a user's" }),
+  limit: z.string().meta({ description: 'As in the rule, such as total=10ether/24h' }),
+  spent: z.string().meta({ description: 'A decimal integer in the smallest unit' }),
+  remaining: z.string().meta({ description: 'A decimal integer in the smallest unit' }),
+  text: z.string().meta({ description: 'The remaining amount and the limit, for people' }),
+});
+export type TotalView = z.infer<typeof total>;
+
 export const key = z.strictObject({
   keyId: hex,
   name: z.string(),
@@ -299,6 +309,9 @@ export const key = z.strictObject({
     description: "Problems of the key's approvals under this host's access list. Absent if none.",
   }),
   ruleWarnings,
+  totals: z.array(total).readonly().optional().meta({
+    description: 'What remains of each total. Only a request for one key returns it.',
+  }),
   /** The key was generated elsewhere, so someone may have had the full private key. */
   imported: z.boolean(),
   existedInFull: z.literal(true).optional().meta({

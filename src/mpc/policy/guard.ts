@@ -43,9 +43,10 @@ import type { KeyConfig, KeyInfo } from '../types.ts';
 import { isUnattended } from './authority.ts';
 import { textsOf } from './formats/limit.ts';
 import { parseRule } from './formats/rule-text.ts';
-import { whyNotAllowed } from './formats/rules.ts';
+import { signingAt, whyNotAllowed } from './formats/rules.ts';
 import type { SigningRequest } from './request.ts';
 import { type OptionFields, parseOptions } from './request-options.ts';
+import { approvalLevels, ruleSetsOf } from './rule-sets.ts';
 
 /** Signed statements, as `signStatement` encodes them. */
 export interface Evidence {
@@ -88,6 +89,8 @@ export interface KeyRequest {
   readonly evidence: VerifiedEvidence | undefined;
   /** Whether the name of an owned key refers to another key on this host. */
   readonly isDisplaced?: boolean | undefined;
+  /** Set by the requesting host while it collects the approvals, which are then not checked. */
+  readonly isCollecting?: boolean;
 }
 
 /** The user behind a request, for the audit log. */
@@ -164,8 +167,13 @@ export function authorize(
   const mismatch = whyNotCovered(list, evidence.request.body, request, wallMs);
   if (mismatch !== undefined)
     throw userRefusal('evidence', key, `the signed request of user ${name} ${mismatch}`);
-  if (operation.action === 'revoke') return { login: name, attribution: 'verified' };
-  const approvedBy = checkApprovals(list, key, evidence, wallMs).map(loginCaller);
+  if (operation.action === 'revoke' || request.isCollecting)
+    return { login: name, attribution: 'verified' };
+  const content = operation.action === 'sign' ? operation.content : undefined;
+  const [needed] = content
+    ? approvalLevels(ruleSetsOf(key, list, name), key, content, wallMs)
+    : [key.guard.approvals];
+  const approvedBy = checkApprovals(list, key, evidence, needed, wallMs).map(loginCaller);
   return { login: name, attribution: 'verified', ...(approvedBy.length > 0 && { approvedBy }) };
 }
 
@@ -211,7 +219,7 @@ function checkPermission(
     if (isOwner || mayUseKey(list, user, { scope: 'sign', keyId })) return;
     throw userRefusal('user', key, `user ${name} may not sign with key ${key.name}`);
   }
-  const why = refusing('user-rule', key, () => whyOutside(rules, operation.content, wallMs));
+  const why = refusing('user-rule', key, () => whyOutside(rules, key, operation.content, wallMs));
   if (why !== undefined)
     throw userRefusal(
       'user-rule',
@@ -235,6 +243,7 @@ function checkOutlived({ name, expires }: User, key: KeyInfo, content?: SigningR
 /** Checks a limited permission. The key's own rules apply in addition. */
 function whyOutside(
   rules: readonly string[],
+  key: KeyInfo,
   content: SigningRequest | undefined,
   wallMs: number,
 ): string | undefined {
@@ -249,7 +258,7 @@ function whyOutside(
     parsed,
     wallMs,
     undefined,
-    { suite: content.key.suite, path: content.options.path },
+    signingAt(key, content.options.path),
   );
 }
 
@@ -374,6 +383,7 @@ function checkApprovals(
   list: AccessList,
   key: KeyInfo,
   { request, approvals }: VerifiedEvidence,
+  needed: number,
   wallMs: number,
 ): readonly string[] {
   const names = new Set<string>();
@@ -386,7 +396,6 @@ function checkApprovals(
       reason = `; ${thrown.message}`;
     }
   }
-  const needed = key.guard?.approvals ?? 0;
   if (names.size >= needed) return [...names];
   const message = `key ${key.name} requires ${counted(needed, 'approval')}, but the request has ${names.size}`;
   throw userRefusal('approver', key, message + reason);

@@ -16,8 +16,9 @@ import { keyQuotaExceeded } from '../keys/key-admission.ts';
 import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
 import { validateCa } from './ca-config.ts';
+import { approvalsOf } from './formats/limit.ts';
 import { validateRules } from './formats/rule-text.ts';
-import { whyNotAllowed } from './formats/rules.ts';
+import { signingAt, whyNotAllowed } from './formats/rules.ts';
 import { checkNoRemovedRule } from './removed-rules.ts';
 import { checkProposalMatchesKey, type SigningRequest } from './request.ts';
 import { checkSuiteOptions } from './suite-limits.ts';
@@ -95,7 +96,18 @@ export function checkCommon(proposal: Proposal, context: PolicyContext, bytes = 
 }
 
 /** @throws BAD_REQUEST. */
-export function validateGuard({ guard, policy }: Pick<KeyConfig, 'guard' | 'policy'>): void {
+export function validateGuard({
+  guard,
+  policy,
+  allow,
+  ca,
+}: Pick<KeyConfig, 'guard' | 'policy' | 'allow' | 'ca'>): void {
+  if (allow?.some(approvalsOf) && (guard === undefined || ca !== undefined)) {
+    const kind = ca ? 'a managed CA' : 'a key without a guard';
+    throw new BzzzError('BAD_REQUEST', `the rules of ${kind} cannot have approvals`, {
+      hint: ca ? 'use --approvals for the whole CA' : 'also specify --guard, which needs users',
+    });
+  }
   const { approvals = 0 } = guard ?? {};
   if (!Number.isInteger(approvals) || approvals < 0 || approvals > ACCESS_LIMITS.approvals) {
     throw new BzzzError('BAD_REQUEST', `invalid number of approvals: ${approvals}`, {
@@ -195,8 +207,8 @@ export function checkMessage(
   wallMs: number,
   clusterName: string,
 ): void {
-  const { name, suite, allow } = key;
-  const signer = { suite, path: options.path };
+  const { name, allow } = key;
+  const signer = signingAt(key, options.path);
   const why = allow && whyNotAllowed(allow, parsed(), wallMs, userIdOf(name, clusterName), signer);
   // Put the reason in the error message, which is the only part that remote requesters receive.
   if (why !== undefined)

@@ -1,11 +1,10 @@
 /**
- * Token bucket rate limits for signing, decryption, refreshes and reshares. The first two have one
- * bucket per key and requesting host, with a burst of one minute's allowance. Refreshes, which any member may
- * request, have one bucket per key. Every holder (host with a share) counts the requests that it
- * admits, so spreading requests over holders does not raise the limit.
+ * Token bucket rate limits for signing, decryption, refreshes and reshares. Every holder (host with a
+ * share) counts the requests for a key that it admits, from all hosts together. Buckets use the
+ * holder's monotonic clock, and are full after a restart.
  *
- * Buckets use the holder's monotonic clock, and are full after a restart. Requesters stay within
- * the limit with rate-queue.ts.
+ * For signing and decryption, the burst is one minute's allowance. These buckets only bound a requester
+ * that lies. Honest requesters share one count (src/mpc/spending), and wait in rate-queue.ts.
  * @module
  */
 
@@ -29,17 +28,17 @@ export const rateOf = (perMinute: number): Rate => ({
 });
 
 export class RateLimiter {
-  readonly #buckets = new TokenBuckets(LIMITS.ratedRequesters);
+  readonly #buckets = new TokenBuckets(LIMITS.rateBuckets);
 
   /**
    * Takes a token for one signing request, or one for each point of a decryption request.
    * @returns 0 if the request is allowed, otherwise the ms until the next one will be.
    */
-  take(keyId: KeyId, requester: PeerId, perMinute: number, now: Millis, count = 1): number {
-    return this.#buckets.take(`${keyId}/${requester}`, rateOf(perMinute), now, count);
+  take(keyId: KeyId, perMinute: number, now: Millis, count = 1): number {
+    return this.#buckets.take(`${keyId}/use`, rateOf(perMinute), now, count);
   }
 
-  /** Like {@link take}, for a refresh by any requester. */
+  /** Like {@link take}, for a refresh. */
   takeRefresh(keyId: KeyId, now: Millis): number {
     return this.#buckets.take(keyId, REFRESH_RATE, now);
   }
@@ -54,17 +53,11 @@ export class RateLimiter {
 }
 
 /**
- * Charges a request to its requester. Call it once per request, after all other checks.
+ * Charges a request to its key. Call it once per request, after all other checks.
  * @param count the number of points, for a decryption.
  * @throws REFUSED_BY_POLICY.
  */
-export function checkRate(
-  key: KeyInfo,
-  requester: PeerId,
-  rates: RateLimiter,
-  now: Millis,
-  count = 1,
-): void {
+export function checkRate(key: KeyInfo, rates: RateLimiter, now: Millis, count = 1): void {
   const perMinute = key.limits?.perMinute;
   if (perMinute === undefined) return;
   if (count > perMinute) {
@@ -74,18 +67,17 @@ export function checkRate(
       { ...refusalHint('stanzas', key.name), details: { rule: 'stanzas' } },
     );
   }
-  const waitMs = rates.take(key.keyId, requester, perMinute, now, count);
-  if (waitMs > 0) throw rateError(key, requester, waitMs);
+  const waitMs = rates.take(key.keyId, perMinute, now, count);
+  if (waitMs > 0) throw rateError(key, waitMs);
 }
 
 /** `details.waitMs` marks the refusal as temporary. */
 export const rateError = (
   { name, limits }: Pick<KeyInfo, 'name' | 'limits'>,
-  requester: PeerId,
   waitMs: number,
 ): BzzzError =>
-  new BzzzError('REFUSED_BY_POLICY', `${requester} exceeded the rate limit of key ${name}`, {
-    why: `the limit is ${limits?.perMinute} per minute for each requester`,
+  new BzzzError('REFUSED_BY_POLICY', `the request exceeded the rate limit of key ${name}`, {
+    why: `the limit is ${limits?.perMinute} per minute`,
     hint: `try again in ${Math.ceil(waitMs / 1_000)} s`,
     details: { rule: 'rate', waitMs },
   });

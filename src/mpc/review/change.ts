@@ -101,10 +101,7 @@ type LimitName = keyof Limits | keyof NonNullable<KeyConfig['limits']>;
  */
 const LIMIT_ROWS: Readonly<Record<LimitName, (limits: Limits) => readonly [string, string]>> = {
   messageBytes: ({ messageBytes }) => ['max message size', amount(messageBytes, 'byte')],
-  perMinute: ({ perMinute }) => [
-    'rate limit',
-    amount(perMinute, 'request', ' per minute per requester'),
-  ],
+  perMinute: ({ perMinute }) => ['rate limit', amount(perMinute, 'request', ' per minute')],
   namedTokens: ({ namedTokens }) => ['clients', namedTokens ? 'only named tokens' : 'any client'],
   policyProgram: ({ policyProgram }) => [
     'policy program',

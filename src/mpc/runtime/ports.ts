@@ -139,6 +139,8 @@ export interface PartyDeps {
   readonly replacements: KeyValue;
   /** The work that `snapshot restore` has left for the daemon. */
   readonly restoration?: KeyValue;
+  /** Stores what each key has spent. */
+  readonly ledgers: KeyValue;
   /** Stores seal sets and host seals. */
   readonly seals: KeyValue;
   /** Returns the plaintext of this host's host seal, which the caller wipes. */

@@ -12,6 +12,7 @@ type Reason = Pick<ErrorShape, 'code' | 'message'>;
 const PUBLIC_REASONS = new Map<unknown, string>([
   ['form', 'the signing rules of the key do not allow this message'],
   ['user-rule', 'the signing rules of the user do not allow this message'],
+  ['total', 'the payment would exceed a total'],
   ...CA_CONFLICTS,
 ]);
 

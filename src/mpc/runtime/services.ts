@@ -8,6 +8,7 @@ import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import type { ShareStore } from '../keys/share-store.ts';
 import type { RateLimiter } from '../policy/rate.ts';
 import type { Refusals } from '../policy/refusals.ts';
+import type { Spending } from '../spending/service.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
 
 export interface Services {
@@ -20,6 +21,8 @@ export interface Services {
   /** Recent request counts, for rate limits. */
   readonly rates: RateLimiter;
   readonly refusals: Refusals;
+  /** Counts totals and rate limits together with the other holders. */
+  readonly spending: Spending;
   readonly certificates: {
     /**
      * Fetches the key certificates (signed public records of keys) that `peer` has and this host

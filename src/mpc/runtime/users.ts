@@ -6,7 +6,7 @@
  */
 import { z } from 'zod';
 import type { UserRequest } from '../../access/statements.ts';
-import { ACCESS_LIMITS } from '../../access/types.ts';
+import { ACCESS_LIMITS, loginNameOf } from '../../access/types.ts';
 import type { Verified } from '../../access/verifier.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -22,6 +22,7 @@ import {
   type VerifiedEvidence,
 } from '../policy/guard.ts';
 import type { SigningRequest } from '../policy/request.ts';
+import { type RuleSet, ruleSetsOf } from '../policy/rule-sets.ts';
 import type { KeyInfo } from '../types.ts';
 import type { PartyDeps } from './ports.ts';
 
@@ -38,6 +39,8 @@ export const evidenceSchema: z.ZodType<Evidence> = wireObject({
 export type CollectApprovals = (pending: {
   readonly key: KeyInfo;
   readonly request: Verified<UserRequest>;
+  /** The number of approvals to collect. */
+  readonly needs: number;
   /** Absent for a decryption. */
   readonly content?: SigningRequest;
   /** On the monotonic clock. */
@@ -50,6 +53,13 @@ export type CollectApprovals = (pending: {
 /** The default timeout of a request that people must approve. Undefined for other keys. */
 export const approvalTimeoutMs = ({ guard }: KeyInfo): number | undefined =>
   guard?.approvals ? LIMITS.sessionTtlMs : undefined;
+
+/** The rules of a key and of a caller that have approvals or totals, under the current list. */
+export const ruleSetsFor = (
+  key: KeyInfo,
+  by: string | undefined,
+  { access }: Deps,
+): readonly RuleSet[] => ruleSetsOf(key, access?.lists.current?.list, loginNameOf(by));
 
 /** The part of a client's call that only guarded keys use. */
 export interface GuardedCall {
@@ -125,12 +135,12 @@ export function checkUser(given: KeyRequest, deps: Deps): Attribution | undefine
 
 /** Like {@link checkUser}, on the requesting host before it has collected the approvals. */
 export function checkUnapproved(request: KeyRequest, deps: Deps): void {
-  const { key } = request;
-  checkUser(key.guard ? { ...request, key: { ...key, guard: { approvals: 0 } } } : request, deps);
+  checkUser({ ...request, isCollecting: true }, deps);
 }
 
 /**
- * Checks a request of this host's own client, and collects the approvals that the key requires.
+ * Checks a request of this host's own client, and collects approvals.
+ * @param needs by default, the number that the key requires of every request.
  * @returns the evidence for the holders. The caller must pass it to {@link checkUser}.
  */
 export async function completeEvidence(
@@ -144,15 +154,17 @@ export async function completeEvidence(
     readonly signal: AbortSignal;
   },
   deps: Deps,
+  needs = request.key.guard?.approvals ?? 0,
 ): Promise<VerifiedEvidence | undefined> {
   const { key, evidence, operation } = request;
-  if (!key.guard?.approvals || !evidence || !collectApprovals) return evidence;
+  if (needs === 0 || !evidence || !collectApprovals) return evidence;
   const recheck = (): void => checkUnapproved(request, deps);
   recheck();
   const content = 'content' in operation && { content: operation.content };
   const approvals = await collectApprovals({
     key,
     request: evidence.request,
+    needs,
     ...content,
     recheck,
     deadline,

@@ -284,7 +284,7 @@ export class PendingRequests {
     this.#dropInvalid(entry, list);
     const given = [...entry.approvals.values()];
     const decisions = given.map(({ decision }) => decision);
-    const needs = (key.guard?.approvals ?? 0) - given.length;
+    const needs = entry.need.needs - given.length;
     const waitingFor = list.users
       .map(({ name }) => name)
       .filter((name) => name !== entry.user && !entry.approvals.has(name))

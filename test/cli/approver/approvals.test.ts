@@ -158,7 +158,15 @@ function setUp() {
       const recheck = () =>
         void authorize(list, { ...use, key: { ...KEY, guard: { approvals: 0 } } }, NOW);
       const client = new AbortController();
-      const need = { key: KEY, request, content, recheck, deadline: 60_000, signal: client.signal };
+      const need = {
+        key: KEY,
+        needs: KEY.guard!.approvals,
+        request,
+        content,
+        recheck,
+        deadline: 60_000,
+        signal: client.signal,
+      };
       return { outcome: requests.collect(need).catch(toBzzzError), client, need };
     },
     approve: async (name: string, credential = name) =>

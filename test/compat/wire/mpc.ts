@@ -59,6 +59,7 @@ import { wire } from '../../../src/mpc/runtime/wire.ts';
 import { openEvent, signEvent } from '../../../src/mpc/sessions/events.ts';
 import { openMeta, signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { openOrigin, signOrigin } from '../../../src/mpc/sessions/origin.ts';
+import { readRpc, writeRpc } from '../../../src/mpc/spending/wire.ts';
 import type {
   DkgProposal,
   KeyConfig,
@@ -356,6 +357,31 @@ export const topics: Record<string, Samples> = {
       sealSetsRpc.response.encode,
       sealSetsRpc.response.decode,
     ),
+  },
+  'mpc/ledger-read': {
+    request: sample(
+      { keyId, kind: 'totals' as const, cursor: { log: 'ab', position: 1 }, lock: true },
+      readRpc.request.encode,
+      readRpc.request.decode,
+    ),
+    response: sample(
+      {
+        entries: [['ab', 'cd', '5000', 60_000]],
+        cursor: { log: 'ab', position: 2 },
+        isEnd: true,
+        token: 'ef',
+      },
+      readRpc.response.encode,
+      readRpc.response.decode,
+    ),
+  },
+  'mpc/ledger-write': {
+    request: sample(
+      { keyId, kind: 'rate' as const, entries: [['requests', 'cd', '1', 100]], token: null },
+      writeRpc.request.encode,
+      writeRpc.request.decode,
+    ),
+    response: sample({ wasLocked: true }, writeRpc.response.encode, writeRpc.response.decode),
   },
   'mpc/recheck': {
     message: sample(

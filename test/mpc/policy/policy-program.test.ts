@@ -132,14 +132,14 @@ describe('key policies in a cluster', () => {
     expect(await sign(0, 'limited', 'x'.repeat(32))).toMatchObject({ ok: true });
   });
 
-  it('a rate limit applies per requester, and cached results do not count against it', async () => {
+  it('a rate limit applies to all hosts together, and cached results do not count against it', async () => {
     for (const text of ['two', 'three', 'three', 'three']) {
       expect(await sign(0, 'limited', text)).toMatchObject({ ok: true });
     }
     expect(await sign(0, 'limited', 'four')).toMatchObject({
       error: { code: 'REFUSED_BY_POLICY', details: { rule: 'rate' } },
     });
-    expect(await sign(1, 'limited', 'one of another requester')).toMatchObject({ ok: true });
+    expect(await sign(1, 'limited', 'one of another requester')).toMatchObject({ ok: false });
   });
 
   it('every holder runs its own program, and a threshold of approvals yields a signature', async () => {

@@ -1,18 +1,22 @@
 /** Tests the requester's queue for a key's rate limit. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { KeyId, PeerId } from '../../../src/base/brands.ts';
+import type { KeyId } from '../../../src/base/brands.ts';
 import type { BzzzError } from '../../../src/base/errors.ts';
+import { RateLimiter } from '../../../src/mpc/policy/rate.ts';
 import { RateQueue } from '../../../src/mpc/policy/rate-queue.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { testClock } from '../../support/world.ts';
 
-const key = { keyId: 'k' as KeyId, name: 'secrets', limits: { perMinute: 60 } };
+const key = { keyId: 'k' as KeyId, name: 'secrets', limits: { perMinute: 60 } } as KeyInfo;
 
 /** Returns a queue whose burst is used up. `ended` lists the requests in the order of their end. */
 function exhausted() {
   const clock = testClock();
-  const queue = new RateQueue('attic' as PeerId, clock);
-  expect([queue.tryEnter(key, 60), queue.tryEnter(key)]).toEqual([true, false]);
+  const bucket = new RateLimiter();
+  const take = (count: number) => bucket.take(key.keyId, 60, clock.now(), count);
+  const queue = new RateQueue(clock, async (_key, _perMinute, count) => take(count));
+  take(60);
   const ended: string[] = [];
   function enter(requestedBy: string, timeoutMs = 60_000, signal = new AbortController().signal) {
     queue.enter(key, { requestedBy, deadline: clock.now() + timeoutMs, signal }).then(
@@ -28,7 +32,7 @@ function exhausted() {
     }
     return ended;
   }
-  return { queue, enter, pass };
+  return { take, enter, pass };
 }
 
 it('admits waiting requests at the rate, and lets callers take turns', async () => {
@@ -42,10 +46,11 @@ it('admits waiting requests at the rate, and lets callers take turns', async () 
 });
 
 it('does not let a new request overtake a waiting one', async () => {
-  const { queue, enter, pass } = exhausted();
+  const { enter, pass } = exhausted();
   enter('deploy');
   await pass(1_200);
-  expect(queue.tryEnter(key)).toBe(false);
+  enter('vault');
+  expect(await pass(400)).toEqual(['deploy']);
 });
 
 it('refuses at once if the wait is longer than the timeout', async () => {
@@ -62,11 +67,11 @@ it('refuses a request that is still behind others shortly before its deadline', 
 });
 
 it('charges nothing for a client that disconnects', async () => {
-  const { queue, enter, pass } = exhausted();
+  const { take, enter, pass } = exhausted();
   const client = new AbortController();
   enter('deploy', 60_000, client.signal);
   await pass(500);
   client.abort();
   await pass(500);
-  expect(queue.tryEnter(key)).toBe(true);
+  expect(take(1)).toBe(0);
 });

@@ -12,35 +12,34 @@ const at = (ms: number) => ms as Millis;
 describe('the rate limiter', () => {
   it("admits a burst of one minute's requests, then one at a time", () => {
     const limiter = new RateLimiter();
-    for (let i = 0; i < 6; i++) expect(limiter.take(key(1), ann, 6, at(0))).toBe(0);
-    expect(limiter.take(key(1), ann, 6, at(0))).toBe(10_000);
-    expect(limiter.take(key(1), ann, 6, at(4_000))).toBe(6_000);
-    expect(limiter.take(key(1), ann, 6, at(10_000))).toBe(0);
-    expect(limiter.take(key(1), ann, 6, at(10_001))).toBeGreaterThan(9_000);
+    for (let i = 0; i < 6; i++) expect(limiter.take(key(1), 6, at(0))).toBe(0);
+    expect(limiter.take(key(1), 6, at(0))).toBe(10_000);
+    expect(limiter.take(key(1), 6, at(4_000))).toBe(6_000);
+    expect(limiter.take(key(1), 6, at(10_000))).toBe(0);
+    expect(limiter.take(key(1), 6, at(10_001))).toBeGreaterThan(9_000);
   });
 
   it("caps the burst at one minute's requests after a long idle period", () => {
     const limiter = new RateLimiter();
-    expect(limiter.take(key(1), ann, 2, at(0))).toBe(0);
-    const passed = [1, 2, 3, 4].filter(() => limiter.take(key(1), ann, 2, at(9_999_999)) === 0);
+    expect(limiter.take(key(1), 2, at(0))).toBe(0);
+    const passed = [1, 2, 3, 4].filter(() => limiter.take(key(1), 2, at(9_999_999)) === 0);
     expect(passed).toHaveLength(2);
   });
 
-  it('counts each requester and each key separately', () => {
+  it('counts each key separately', () => {
     const limiter = new RateLimiter();
-    expect(limiter.take(key(1), ann, 1, at(0))).toBe(0);
-    expect(limiter.take(key(1), ben, 1, at(0))).toBe(0);
-    expect(limiter.take(key(2), ann, 1, at(0))).toBe(0);
-    expect(limiter.take(key(1), ann, 1, at(0))).toBe(60_000);
+    expect(limiter.take(key(1), 1, at(0))).toBe(0);
+    expect(limiter.take(key(2), 1, at(0))).toBe(0);
+    expect(limiter.take(key(1), 1, at(0))).toBe(60_000);
   });
 
-  it('is bounded, and evicts the least recent requester first', () => {
+  it('is bounded, and evicts the least recent key first', () => {
     const limiter = new RateLimiter();
-    for (let i = 0; i < 16_384; i++) limiter.take(key(i), ann, 1, at(0));
-    expect(limiter.take(key(0), ann, 1, at(1))).toBeGreaterThan(0);
-    limiter.take(key(99_999), ann, 1, at(1));
-    expect(limiter.take(key(0), ann, 1, at(1))).toBeGreaterThan(0);
-    expect(limiter.take(key(1), ann, 1, at(1))).toBe(0);
+    for (let i = 0; i < 16_384; i++) limiter.take(key(i), 1, at(0));
+    expect(limiter.take(key(0), 1, at(1))).toBeGreaterThan(0);
+    limiter.take(key(99_999), 1, at(1));
+    expect(limiter.take(key(0), 1, at(1))).toBeGreaterThan(0);
+    expect(limiter.take(key(1), 1, at(1))).toBe(0);
   });
 
   it('admits 24 refreshes of a key, then one every ten minutes', () => {

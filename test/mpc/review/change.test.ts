@@ -88,7 +88,7 @@ describe('the diff of a rule change', () => {
     expect(compare(before, config(HOLDERS, { limits: { perMinute: 5 } }))).toEqual({
       policy: ['auto; was approve'],
       'max message size': ['no limit; was 64 bytes'],
-      'rate limit': ['5 requests per minute per requester; was no limit'],
+      'rate limit': ['5 requests per minute; was no limit'],
     });
   });
 });

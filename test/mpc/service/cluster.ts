@@ -318,6 +318,7 @@ export class TestCluster {
       changes: kv.sub('changes'),
       seals: kv.sub('seals'),
       replacements: kv.sub('replacements'),
+      ledgers: kv.sub('ledgers'),
       restoration: kv.sub('restoration'),
       imports: kv.sub('imports'),
       keyring: await Keyring.open({

@@ -252,13 +252,14 @@ describe('a holder', () => {
     ]);
   });
 
-  it('counts points against the rate limit of each requester', async () => {
+  it('counts points against the rate limit of the key', async () => {
     const { a, b, d } = await start({ suite: 'x25519', limits: { perMinute: 3 } });
     await expect(ask(d, b, { points: Array(4).fill(BASE) })).rejects.toEqual(refusedBy('stanzas'));
     const two = { points: [BASE, BASE] };
     await ask(d, b, two);
     await expect(ask(d, b, two)).rejects.toEqual(refusedBy('rate'));
-    expect(await ask(a, b, two)).toMatchObject({ type: 'partials' });
+    await expect(ask(a, b, two)).rejects.toEqual(refusedBy('rate'));
+    expect(await ask(a, b, { points: [BASE] })).toMatchObject({ type: 'partials' });
   });
 
   it("passes the request to its policy program, and returns the program's reason", async () => {

@@ -222,9 +222,7 @@ describe("the requester's tally", () => {
     const limited = new BzzzError('REFUSED_BY_POLICY', 'too many', { details: { rule: 'rate' } });
     tally.record(a, answer(1), at(0));
     tally.record(b, limited, at(0));
-    expect(tally.isLimited).toBe(false);
     tally.record(c, limited, at(0));
-    expect(tally.isLimited).toBe(true);
     expect(tally.takeDue(at(1_000), new Set([a, b, c]))).toEqual([b, c]);
     expect(tally.outcome(at(DEADLINE - 1), DEADLINE)).toBeUndefined();
     expect(() => tally.outcome(at(DEADLINE), DEADLINE)).toThrow(

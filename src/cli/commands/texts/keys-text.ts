@@ -39,7 +39,7 @@ export const limitRows = ({
     : [
         [
           'rate',
-          `${counted(limits.perMinute, isDecryptionSuite(suite) ? 'decryption' : 'request')} per minute for each requester`,
+          `${counted(limits.perMinute, isDecryptionSuite(suite) ? 'decryption' : 'request')} per minute`,
         ] as const,
       ]),
   ...(limits.namedTokens ? [['clients', 'only named tokens'] as const] : []),
@@ -184,6 +184,17 @@ function redundancyRows(key: KeyView, nameOf: NameLookup): readonly (readonly [s
   ];
 }
 
+/** Each rule is followed by what remains of its totals. */
+function ruleRows({ allow = [], totals = [] }: KeyView): readonly (readonly [string, string])[] {
+  const remaining = Map.groupBy(totals, ({ user, rule }) =>
+    user ? `${rule} (user ${user})` : rule,
+  );
+  return [...new Set([...allow, ...remaining.keys()])].flatMap((rule) => [
+    ['may sign', visible(rule)] as const,
+    ...(remaining.get(rule) ?? []).map(({ text }) => ['  remaining', visible(text)] as const),
+  ]);
+}
+
 const FULL_KEY_ORIGIN = 'the private key once existed in full; any copy of it still works';
 
 /**
@@ -216,7 +227,7 @@ export const keyText = (
     ['policy', k.policy],
     ...limitRows(k),
     ...(k.guardWarnings ?? []).map((warning) => ['warning', visible(warning)] as const),
-    ...(k.allow ?? []).map((rule) => ['may sign', visible(rule)] as const),
+    ...ruleRows(k),
     ['created', k.createdAt ?? 'unknown'],
     ['session', k.sessionId],
     ...(k.creator === undefined

@@ -9,7 +9,7 @@ import {
   parseAmount,
 } from '../../../formats/amounts.ts';
 import { formatList } from '../../../formats/display-text.ts';
-import { ANY, type Limit, type RuleWarnings } from './limit.ts';
+import { ANY, type Limit, type Measure, orAny, parseTotal, type RuleWarnings } from './limit.ts';
 
 /** An upper bound on a field that holds an amount in the currency's smallest unit. */
 export function maxAmount(field: string, label: string, currency: Currency): Limit {
@@ -36,6 +36,47 @@ export const maxTokenAmount: Limit = {
     return `the token amount is ${amount}, but the rule limits it to ${formatList(values)}`;
   },
 };
+
+const total = (measure: Measure, example: string): Limit => ({
+  isValid: (value) => parseTotal(value, measure) !== undefined,
+  expects: `an amount and a period from 1m to 366d, such as ${example}/24h`,
+  measure,
+  violation: () => undefined,
+});
+
+/** The most that a key may spend in a period, fees included. */
+export const coinTotal = (currency: Currency): Limit =>
+  orAny(
+    total(
+      {
+        parse: (text) => parseAmount(text, currency),
+        amountOf: ({ value, fee }) => BigInt(String(value)) + BigInt(String(fee)),
+        format: (amount) => formatAmount(amount, currency),
+      },
+      currency.examples.replace(/[, ].*/, ''),
+    ),
+  );
+
+export const tokenTotal: Limit = total(
+  {
+    parse: exactInteger,
+    amountOf: ({ tokenAmount }) => BigInt(String(tokenAmount)),
+    format: (amount) => `${amount} token units`,
+  },
+  '250e6',
+);
+
+/** A total also bounds each payment, so it stands in for the limit on one. */
+export const withTotals =
+  (warnings: RuleWarnings): RuleWarnings =>
+  (valuesOf) => {
+    const standIns = { value: 'total', fee: 'total', 'token-amount': 'token-total' };
+    return warnings((name) => {
+      const own = valuesOf(name);
+      const standIn = Object.hasOwn(standIns, name) && standIns[name as keyof typeof standIns];
+      return standIn && !restricts(own) && restricts(valuesOf(standIn)) ? valuesOf(standIn) : own;
+    });
+  };
 
 export const warnIf = (condition: boolean, warning: string): readonly string[] =>
   condition ? [warning] : [];

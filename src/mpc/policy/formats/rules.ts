@@ -7,7 +7,7 @@
 
 import type { ParsedMessage } from '../../../formats/types.ts';
 import { DEFAULT_SUITE } from '../../../threshold/suite-names.ts';
-import type { FormatRule } from '../../types.ts';
+import type { FormatRule, KeyInfo } from '../../types.ts';
 import { type SigningAt, textsOf, valuesOf } from './limit.ts';
 import { COMMON_LIMITS, covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
@@ -99,9 +99,26 @@ function whyRuleRejects(
   return undefined;
 }
 
+export const signingAt = (
+  { suite, guard, ca }: Pick<KeyInfo, 'suite' | 'guard' | 'ca'>,
+  path: SigningAt['path'],
+): SigningAt => ({ suite, path, hasApprovers: guard !== undefined && ca === undefined });
+
+/** Returns the rules that allow a message for which {@link whyNotAllowed} has no objection. */
+export const matchingRules = (
+  rules: readonly FormatRule[],
+  parsed: ParsedMessage,
+  now: number,
+  signer: SigningAt,
+): readonly FormatRule[] =>
+  rules.filter(
+    (rule) => covers(rule, parsed.form) && whyRuleRejects(rule, parsed, now, signer) === undefined,
+  );
+
 /**
  * Returns why no rule allows a message, such as `the rule does not allow user root`, or
  * undefined if a rule allows it. Formats and limits that this version does not know allow nothing.
+ * Approvals and totals are not checked here (policy/rule-sets.ts).
  * @param now Unix time in ms, by this host's clock.
  * @param userId the key's OpenPGP user id. If given, the key may certify no other user id.
  * @param signer by default the key itself, which is the only one that a CA uses.

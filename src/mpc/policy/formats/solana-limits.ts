@@ -7,7 +7,15 @@ import { SOL } from '../../../formats/amounts.ts';
 import { formatList } from '../../../formats/display-text.ts';
 import { CUSTODIANS } from '../../../formats/solana/payment.ts';
 import { associatedTokenAccount, isAddress } from '../../../formats/solana/token-account.ts';
-import { feeWarning, maxAmount, maxTokenAmount, restricts, warnIf } from './amount-limits.ts';
+import {
+  coinTotal,
+  feeWarning,
+  maxAmount,
+  maxTokenAmount,
+  restricts,
+  tokenTotal,
+  warnIf,
+} from './amount-limits.ts';
 import {
   ANY,
   type Limit,
@@ -80,6 +88,7 @@ export const SOL_TX_LIMITS = limits({
   to: addresses('recipient', unlistedIn('to')),
   value: orAny(maxAmount('value', 'value', SOL)),
   fee: orAny(maxAmount('fee', 'maximum fee', SOL)),
+  total: coinTotal(SOL),
   program: {
     ...addresses('other instructions of program', unlistedIn('programs')),
     hasDefault: true,
@@ -87,6 +96,7 @@ export const SOL_TX_LIMITS = limits({
   token: { ...addresses('token', unlistedMints), hasDefault: true },
   'token-to': addresses('token account', unlistedTokenAccounts),
   'token-amount': orAny(maxTokenAmount),
+  'token-total': orAny(tokenTotal),
 });
 
 const TOKEN_LIMITS = ['token-to', 'token-amount'];

@@ -34,7 +34,7 @@ const contradictedAnyName = (rule: FormatRule): readonly string[] =>
 
 /** Whether one rule's values of a limit allow at least as much as another's. */
 function allowsAsMuch(wide: FormatRule, narrow: FormatRule, name: string): boolean {
-  const { bound, acceptsAny, hasDefault } = limitOf(narrow.form, name) ?? {};
+  const { bound, acceptsAny, hasDefault, measure } = limitOf(narrow.form, name) ?? {};
   // Only ECDSA keys have Ethereum rules, so a stored one without `path` allows every path.
   const paths = name === 'path' ? [narrow.form.startsWith('eth-') ? ANY : 'm'] : [];
   const [ours = [], theirs = []] = [wide, narrow].map((rule) =>
@@ -42,6 +42,8 @@ function allowsAsMuch(wide: FormatRule, narrow: FormatRule, name: string): boole
   );
   if (ours.length === 0) return !hasDefault;
   if (acceptsAny && ours.includes(ANY)) return true;
+  // Each rule has totals of its own.
+  if (measure) return false;
   const isWithin = (value: string, other: string): boolean => {
     const [amount, most] = [bound?.(value), bound?.(other)];
     return amount === undefined || most === undefined ? value === other : amount <= most;

@@ -106,11 +106,11 @@ export class Holder {
 
   async #answer<Result>(request: DecryptionRequest, compute: Compute<Result>): Promise<Result> {
     const { deps, rates } = this.#services;
-    const { key, requester, points } = request;
+    const { key, points } = request;
     this.#check(request);
     await runProgram(deps.policyProgram, () => policyInput(request));
     this.#check(request);
-    checkRate(deps.keyring.get(key.keyId).key, requester, rates, deps.clock.now(), points.length);
+    checkRate(deps.keyring.get(key.keyId).key, rates, deps.clock.now(), points.length);
     const share = await openOwnShare(key, this.#services);
     using _owned = share.signingShare;
     // Nothing is awaited between this check and the computation, so a change of the key either

@@ -50,7 +50,7 @@ export class Requester {
   constructor(services: Services, holder: Holder) {
     this.#services = services;
     this.#holder = holder;
-    this.#rates = new RateQueue(services.self, services.deps.clock);
+    this.#rates = new RateQueue(services.deps.clock, (...all) => services.spending.take(...all));
   }
 
   /**
@@ -89,7 +89,6 @@ export class Requester {
         }
         const secrets = tally.outcome(clock.now(), deadline);
         if (secrets !== undefined) return { requestId: tally.request.requestId, secrets };
-        if (tally.isLimited) this.#rates.backOff(key);
         await pause(clock, TICK_MS, wakeup.signal);
         wakeup.reset();
       }

@@ -150,16 +150,6 @@ export class Tally {
     return undefined;
   }
 
-  /** Whether the rate limit holds up the request, and no pending response can change that. */
-  get isLimited(): boolean {
-    const isPending = ({ status, askAt }: HolderState): boolean =>
-      status === 'unavailable' && askAt === Number.POSITIVE_INFINITY;
-    if (this.#holders.some(isPending)) return false;
-    const { threshold } = this.request.key;
-    const willing = this.#with('answered').length;
-    return willing < threshold && willing + this.#with('limited').length >= threshold;
-  }
-
   /** Erases the partial results. */
   wipe(): void {
     for (const partials of this.#partials.values()) for (const { value } of partials) value.fill(0);
@@ -212,8 +202,7 @@ export class Tally {
   }
 
   #limitError(): BzzzError {
-    const { key, requester } = this.request;
-    return rateError(key, requester, POLL_MS).withDetails(this.#explanation().details);
+    return rateError(this.request.key, POLL_MS).withDetails(this.#explanation().details);
   }
 }
 

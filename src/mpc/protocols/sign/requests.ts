@@ -18,7 +18,7 @@ import { waitForPeers } from '../../runtime/presence.ts';
 import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import type { SignatureResult } from '../../types.ts';
-import { checkMaySign } from './admit.ts';
+import { checkMaySign, paymentFor } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult, type VerifiedResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
@@ -71,7 +71,7 @@ export class SignRequests {
     this.#context = context;
     this.#sessions = sessions;
     this.queue = new RequestQueue(groupingOf(context, sessions));
-    this.#rates = new RateQueue(context.self, context.deps.clock);
+    this.#rates = new RateQueue(context.deps.clock, (...all) => context.spending.take(...all));
   }
 
   /**
@@ -101,7 +101,6 @@ export class SignRequests {
           // A holder that has connected meanwhile may have refused the proposal for its version.
           const isUnread = hadLists && !takesLists(request.key, this.#context.deps);
           const next = isUnread ? 'now' : nextStep(error, request.key, isPatient);
-          if (next === 'queue') this.#rates.backOff(request.key);
           const delayMs = retryDelayMs(next, until - clock.now());
           if (delayMs === undefined || signal.aborted) throw withRetryTime(error, request.key);
           if (delayMs > 0) await pause(clock, delayMs, signal);
@@ -234,18 +233,22 @@ export class SignRequests {
     return shared.running;
   }
 
-  /** Waits for the key's rate limit, and then in its queue for a session. */
+  /** Waits for the key's rate limit, counts the payment, and then waits in the queue for a session. */
   async #open(request: CheckedRequest, tag: RequestTag, signal: AbortSignal): Promise<RunningItem> {
     const { key, requestedBy, until: deadline } = request;
     // Only the request's first session checks that enough holders are connected. A long-running
     // request must survive a holder's outage.
     if (tag.bytes === undefined) await this.#requireHolders(request, signal);
-    if (!this.#rates.tryEnter(key)) {
+    if (key.limits?.perMinute !== undefined) {
       await this.#rates.enter(key, { requestedBy, deadline, signal });
       throwIfAborted(signal);
       // The key may have been stopped meanwhile.
       checkMaySign(this.#context.deps.keyring.get(key.keyId), this.#context);
     }
+    const { self: via, spending } = this.#context;
+    const { evidence } = request;
+    const payment = paymentFor({ content: request, via, evidence }, requestedBy, this.#context);
+    if (payment) await spending.reserve(key, payment, { deadline, signal });
     return this.queue.enter({ request, tag }, signal);
   }
 

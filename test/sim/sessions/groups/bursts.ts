@@ -82,16 +82,13 @@ function burst(world: World, asks: readonly Ask[]): void {
   if (rng.chance(0.4)) world.at(midway(), () => interrupt(world, process));
 }
 
-/**
- * Leaves a requester only a few tokens on some holders. Its own bucket does not show that, as after a
- * restart.
- */
+/** Leaves some holders only a few tokens, which the requesters' shared count does not show. */
 function exhaustRate(world: World, { host }: Process, { keyId }: KeyInfo, left: number): void {
   for (const { process } of world.list) {
     if (process?.party === undefined || process.host === host || world.rng.chance(0.3)) continue;
     const { rates } = process.party.kinds.sign.context;
-    world.trace(process.host, `has ${left} tokens left for ${host.name}`);
-    rates.take(keyId, host.id, PER_MINUTE, process.clock().now(), PER_MINUTE - left);
+    world.trace(process.host, `has ${left} tokens left`);
+    rates.take(keyId, PER_MINUTE, process.clock().now(), PER_MINUTE - left);
   }
 }
 

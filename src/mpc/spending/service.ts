@@ -1,0 +1,221 @@
+/**
+ * Counts each key's totals and rate limit for the whole cluster. README.md in this folder has the design
+ * and its guarantees.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
+import type { Cancel, KeyValue } from '../../base/ports.ts';
+import type { RosterView } from '../../roster/types.ts';
+import type { Keyring } from '../keys/keyring.ts';
+import { checkMember, checkRequester } from '../policy/policy.ts';
+import type { Payment, Total } from '../policy/rule-sets.ts';
+import { refusalHint, tooFewHolders } from '../request-errors.ts';
+import type { KeyInfo } from '../types.ts';
+import type { Entry, Excess, Plan } from './ledger.ts';
+import { Replica } from './replica.ts';
+import { majorityOf, type RoundDeps, Rounds } from './rounds.ts';
+import { type LedgerKind, readRpc, writeRpc } from './wire.ts';
+
+interface Deps extends RoundDeps {
+  readonly ledgers: KeyValue;
+  readonly keyring: Pick<Keyring, 'get'>;
+  readonly roster: () => RosterView;
+}
+
+interface Client {
+  /** On the monotonic clock. */
+  readonly deadline: number;
+  readonly signal: AbortSignal;
+}
+
+interface Book {
+  readonly replica: Replica;
+  readonly rounds: Rounds;
+}
+
+const MINUTE_MS = 60_000;
+const RETRY_MS = 100;
+/** How long a payment waits for a majority of the holders. It covers a restart. */
+const QUORUM_WAIT_MS = 15_000;
+/** The only account of a ledger of the kind `rate`. */
+const REQUESTS = 'requests';
+
+export const isOverTotal = (thrown: unknown): boolean =>
+  thrown instanceof BzzzError && thrown.details.rule === 'total';
+
+function overTotal({ name }: KeyInfo, exceeded: readonly Excess[]): BzzzError {
+  const reasons = exceeded.map(({ total: { text, user, measure }, amount, left }) => {
+    const owner = user === undefined ? '' : ` of user ${user}`;
+    return `it needs ${measure.format(amount)}, but ${text}${owner} has ${measure.format(left)} left`;
+  });
+  const why = reasons.join('; under another limit, ') || 'no rule allows it';
+  return new BzzzError('REFUSED_BY_POLICY', `key ${name} cannot sign this payment: ${why}`, {
+    ...refusalHint('total', name),
+    details: { rule: 'total' },
+  });
+}
+
+function entriesOf(key: KeyInfo, plan: Plan): readonly Entry[] {
+  if ('exceeded' in plan) throw overTotal(key, plan.exceeded);
+  return plan.entries;
+}
+
+export class Spending {
+  readonly #deps: Deps;
+  /** A ledger is loaded when it is first used. */
+  readonly #books = new Map<string, Promise<Book>>();
+  readonly #replicas = new Set<Replica>();
+  #unsubscribe: Cancel | undefined;
+
+  constructor(deps: Deps) {
+    this.#deps = deps;
+  }
+
+  get timers(): number {
+    return [...this.#replicas].filter(({ isLocked }) => isLocked).length;
+  }
+
+  start(): void {
+    const { direct } = this.#deps;
+    readRpc.handle(direct, async (from, request) =>
+      (await this.#replicaFor(from, request)).read(from, request),
+    );
+    writeRpc.handle(direct, async (from, request) =>
+      (await this.#replicaFor(from, request)).write(from, request),
+    );
+    this.#unsubscribe = direct.onPeer((peer, isLive) => {
+      if (!isLive) for (const replica of this.#replicas) replica.release(peer);
+    });
+  }
+
+  close(): void {
+    this.#unsubscribe?.();
+    for (const replica of this.#replicas) replica.release();
+  }
+
+  /**
+   * On the requester, counts a payment on a majority of the holders. Call it before each session.
+   * @throws REFUSED_BY_POLICY, INSUFFICIENT_PARTIES, INTERRUPTED, BUSY, DISK_FAILED.
+   */
+  async reserve(key: KeyInfo, payment: Payment, { deadline, signal }: Client): Promise<void> {
+    const { clock } = this.#deps;
+    const { replica, rounds } = await this.#book(key.keyId, 'totals');
+    const giveUpAt = Math.min(deadline, clock.now() + QUORUM_WAIT_MS);
+    // Other hosts can only add to what this one knows, so a refusal needs no round.
+    let plan = replica.ledger.plan(payment, clock.now());
+    const decide = (): readonly Entry[] => {
+      plan = replica.ledger.plan(payment, clock.now());
+      return 'entries' in plan && !signal.aborted ? plan.entries : [];
+    };
+    while ('entries' in plan && !(await rounds.run(key, decide)) && !signal.aborted) {
+      if (clock.now() + RETRY_MS > giveUpAt) throw noQuorum(key, rounds);
+      await pause(clock, RETRY_MS, signal);
+    }
+    if (signal.aborted) throw new BzzzError('INTERRUPTED', 'the request was canceled');
+    entriesOf(key, plan);
+  }
+
+  /**
+   * On a holder, counts a payment without trusting the requester's reservation. Await it before the
+   * share is used.
+   * @throws REFUSED_BY_POLICY, BUSY, DISK_FAILED.
+   */
+  async charge(key: KeyInfo, payment: Payment): Promise<void> {
+    const { replica } = await this.#book(key.keyId, 'totals');
+    replica.add(entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now())));
+    await replica.flush();
+  }
+
+  /**
+   * Checks a payment without counting it, so that nobody is asked to approve one that cannot be signed.
+   * @throws REFUSED_BY_POLICY.
+   */
+  async check(key: KeyInfo, payment: Payment): Promise<void> {
+    const { replica, rounds } = await this.#book(key.keyId, 'totals');
+    await rounds.catchUp(key);
+    entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now()));
+  }
+
+  /** Returns the amount that counts toward each total, according to the holders that respond. */
+  async spent(key: KeyInfo, totals: readonly Total[]): Promise<readonly bigint[]> {
+    const { replica, rounds } = await this.#book(key.keyId, 'totals');
+    await rounds.catchUp(key);
+    return totals.map(({ account }) => replica.ledger.spent(account, this.#deps.clock.now()));
+  }
+
+  /**
+   * Takes tokens from the key's rate limit. Each entry expires one interval after the one before it,
+   * which makes the ledger a token bucket.
+   * @returns 0 on success, or else the ms until it is worth trying again.
+   */
+  async take(key: KeyInfo, perMinute: number, count: number): Promise<number> {
+    const { clock, random } = this.#deps;
+    const { replica, rounds } = await this.#book(key.keyId, 'rate');
+    const { ledger } = replica;
+    const used = (): number => Number(ledger.spent(REQUESTS, clock.now())) + count;
+    let waitMs = 0;
+    const decide = (): readonly Entry[] => {
+      const [now, isFull] = [clock.now(), used() > perMinute];
+      const { first = now, last = now } = ledger.expiries ?? {};
+      waitMs = isFull ? Math.max(1, Math.ceil(first - now)) : 0;
+      const until = Math.min(last + (count * MINUTE_MS) / perMinute, now + MINUTE_MS);
+      const id = random.bytes(8).toHex();
+      return isFull ? [] : [{ account: REQUESTS, id, amount: BigInt(count), until }];
+    };
+    // All requesters together cannot get near the limit this way, so most requests need no round.
+    const isFarBelow = used() <= perMinute / (2 * key.requesters.length);
+    if (isFarBelow || used() > perMinute) rounds.announce(key, decide());
+    else {
+      let isDecided = false;
+      const decideOnce = (): readonly Entry[] => {
+        isDecided = true;
+        return decide();
+      };
+      await rounds.run(key, decideOnce);
+      if (!isDecided) rounds.announce(key, decide());
+    }
+    return waitMs;
+  }
+
+  /** @throws NOT_A_MEMBER, NOT_FOUND, REFUSED_BY_POLICY. */
+  async #replicaFor(
+    from: PeerId,
+    { keyId, kind }: { readonly keyId: KeyId; readonly kind: LedgerKind },
+  ): Promise<Replica> {
+    const { keyring, roster } = this.#deps;
+    checkMember(from, roster());
+    const { key } = keyring.get(keyId);
+    if (!key.parties.some(({ peerId }) => peerId === from)) checkRequester(key, from);
+    return (await this.#book(keyId, kind)).replica;
+  }
+
+  /** A rate limit lasts a minute and the other holders remember it, so it is not stored. */
+  #book(keyId: KeyId, kind: LedgerKind): Promise<Book> {
+    const name = `${keyId}/${kind}`;
+    const open = async (): Promise<Book> => {
+      const kv = kind === 'totals' ? this.#deps.ledgers.sub(keyId) : undefined;
+      const replica = new Replica(this.#deps, kv);
+      await replica.load().catch((thrown: unknown) => {
+        this.#books.delete(name);
+        throw thrown;
+      });
+      this.#replicas.add(replica);
+      return { replica, rounds: new Rounds(this.#deps, replica, keyId, kind) };
+    };
+    return this.#books.getOrInsertComputed(name, open);
+  }
+}
+
+function noQuorum(key: KeyInfo, rounds: Rounds): BzzzError {
+  const working = rounds.working(key);
+  const missing = key.parties.map(({ peerId }) => peerId).filter((one) => !working.includes(one));
+  const [need, have] = [majorityOf(key), working.length];
+  return tooFewHolders(`only ${have} of ${need} required holders can count the payment`, {
+    why: `key ${key.name} has a total, which a majority of its holders must count`,
+    need,
+    have,
+    missing,
+  });
+}

@@ -1,0 +1,160 @@
+/** Tests totals, approvals in rules and the rate limit on a cluster of three holders. */
+import { expect, it, onTestFinished } from 'vitest';
+import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import { writeRpc } from '../../../src/mpc/spending/wire.ts';
+import { forever, type TestNode } from './cluster.ts';
+import { converged, entryAt, KeyFixture, key } from './key-fixture.ts';
+import { plan, propose, signedFor, start as startUsers } from './users-fixture.ts';
+
+const FEE = 5_000;
+const TEN = `total=${10 * FEE}lamports/24h`;
+
+/** A transfer that costs `units` times the fee, including the fee. */
+function transfer(node: TestNode, serial: number, units = 1): Uint8Array {
+  const data = Buffer.alloc(12, 0);
+  data.writeUInt32LE(2);
+  data.writeBigUInt64LE(BigInt((units - 1) * FEE), 4);
+  const accounts = [entryAt(node).key.groupKey, Buffer.alloc(32, 7), Buffer.alloc(32)];
+  const blockhash = sha256(utf8Bytes(String(serial)));
+  return Buffer.concat([
+    Buffer.of(1, 0, 1, 3),
+    ...accounts,
+    blockhash,
+    Buffer.of(1, 2, 2, 0, 1, 12),
+    data,
+  ]);
+}
+
+const outcome = (signing: Promise<unknown>) =>
+  signing.then(
+    () => 'signed',
+    ({ code, details }) => details.rule ?? code,
+  );
+
+const pay = (node: TestNode, serial: number, units = 1, options = {}) =>
+  outcome(
+    node.party.sign(
+      { key, message: transfer(node, serial, units), fresh: false, ...options },
+      forever(),
+    ),
+  );
+
+const remaining = async ({ party }: TestNode) =>
+  (await party.totals(key, () => true)).map(({ remaining }) => Number(remaining) / FEE);
+
+async function start(rules: object = { allow: [`sol-tx:${TEN}`] }, count = 3) {
+  const fixture = await KeyFixture.start(count, rules);
+  onTestFinished(() => fixture.cluster.stop());
+  const [a, b, c, d] = fixture.nodes;
+  return { fixture, cluster: fixture.cluster, a, b, c, d };
+}
+
+it('S8: signs exactly the total of concurrent payments through all hosts', async () => {
+  const { a, b, c } = await start();
+  const all = await Promise.all(Array.from({ length: 60 }, (_, i) => pay([a, b, c][i % 3]!, i, 3)));
+  expect(Object.groupBy(all, String).signed).toHaveLength(3);
+  expect(new Set(all)).toEqual(new Set(['signed', 'total']));
+  expect(await remaining(c)).toEqual([1]);
+  const message = transfer(a, 99, 2);
+  await expect(a.party.sign({ key, message, fresh: false }, forever())).rejects.toThrow(
+    `it needs 0.00001 SOL, but ${TEN} has 0.000005 SOL left`,
+  );
+});
+
+it('holds while each holder is offline in turn, and across restarts and refreshes', async () => {
+  const { fixture, cluster, a, b, c } = await start();
+  const outcomes = [];
+  for (const [i, [down, via]] of (
+    [
+      [c, a],
+      [a, b],
+      [b, c],
+    ] as const
+  ).entries()) {
+    await cluster.kill(down);
+    outcomes.push(await pay(via, i, 4));
+    await cluster.boot(down);
+  }
+  expect(outcomes).toEqual(['signed', 'signed', 'total']);
+  await a.party.changeKey({ key }, forever());
+  await converged([a, b, c], 1);
+  await fixture.restart(a, b, c);
+  expect([await pay(b, 3, 3), await pay(b, 4, 2)]).toEqual(['total', 'signed']);
+});
+
+it('counts a request once, whichever hosts repeat it', async () => {
+  const { a, b, c } = await start();
+  const all = await Promise.all([a, b, c].map((node) => pay(node, 1, 10)));
+  expect([...all, await pay(c, 1, 10, { fresh: true })]).toEqual(Array(4).fill('signed'));
+  expect(await remaining(a)).toEqual([0]);
+});
+
+it('needs a majority of the holders, even if fewer can sign', async () => {
+  const { cluster, a, c, d } = await start(
+    { allow: [`sol-tx:${TEN}`], participants: undefined, parties: 4 },
+    4,
+  );
+  for (const node of [c, d]) await cluster.kill(node);
+  expect(await pay(a, 1, 1, { timeoutMs: 300 })).toBe('INSUFFICIENT_PARTIES');
+});
+
+it('S8: is enforced by each holder if the requester does not count', async () => {
+  const { a, b } = await startUsers(undefined, { allow: [`sol-tx:${TEN}`] });
+  const ask = (serial: number, units: number) =>
+    propose(a, b, plan(a, { key, message: transfer(a, serial, units), fresh: false }).body);
+  expect([await ask(1, 6), await ask(2, 5), await ask(3, 4)]).toEqual([
+    'accepted',
+    'total',
+    'accepted',
+  ]);
+});
+
+it('takes entries only from holders and requesters', async () => {
+  const { a, b, d } = await start(undefined, 4);
+  const request = {
+    keyId: entryAt(a).key.keyId,
+    kind: 'totals' as const,
+    entries: [],
+    token: null,
+  };
+  const write = ({ deps }: TestNode) => outcome(writeRpc.call(deps.direct, a.peerId, request));
+  expect([await write(b), await write(d)]).toEqual(['signed', 'requester']);
+});
+
+it('asks for approval above a limit or a total, unless the payment cannot be signed', async () => {
+  const { a, b, c } = await startUsers({ approvals: 0 });
+  const small = `sol-tx:value=${FEE}lamports,total=${3 * FEE}lamports/24h`;
+  await a.party.changeRules({ key, allow: [small, `sol-tx:approvals=1,${TEN}`] }, forever());
+  await converged([a, b, c]);
+  const signed = (serial: number, units: number, approvers: string[]) => {
+    const message = transfer(a, serial, units);
+    const subject = { action: 'sign', key, messageHash: sha256(message) } as const;
+    return { key, message, fresh: false, ...signedFor(a, subject, { approvers }) };
+  };
+  const asked: number[] = [];
+  const ask = (serial: number, units: number) => {
+    const { evidence, ...call } = signed(serial, units, ['ann']);
+    const collectApprovals = async () => {
+      asked.push(serial);
+      return evidence.approvals;
+    };
+    const request = { ...call, evidence: { ...evidence, approvals: [] }, collectApprovals };
+    return outcome(a.party.sign(request, forever()));
+  };
+  const outcomes = [await ask(1, 2), await ask(2, 5), await ask(3, 2), await ask(4, 4)];
+  expect(outcomes).toEqual(['signed', 'signed', 'signed', 'total']);
+  expect(asked).toEqual([2, 3]);
+  expect(await remaining(b)).toEqual([1, 3]);
+  expect(await propose(a, b, plan(a, signed(5, 3, [])).body)).toBe('approver');
+  await expect(a.party.changeRules({ key, guard: null }, forever())).rejects.toThrow(
+    'the rules of a key without a guard cannot have approvals',
+  );
+});
+
+it('counts the rate limit for all hosts together', async () => {
+  const { a, b, c } = await start({ limits: { perMinute: 4 } });
+  const all = await Promise.all(
+    Array.from({ length: 12 }, (_, i) => pay([a, b, c][i % 3]!, i, 1, { timeoutMs: 10_000 })),
+  );
+  expect(all.toSorted()).toEqual([...Array(8).fill('rate'), ...Array(4).fill('signed')]);
+});
