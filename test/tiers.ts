@@ -91,6 +91,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/manage-people',
   'cluster/mixed-snapshot',
   'cluster/new-suites',
+  'cluster/nonce-reuse',
   'cluster/notifications',
   'cluster/npm',
   'cluster/old-releases',
