@@ -4,51 +4,15 @@
  * @module
  */
 import { isUtf8 } from 'node:buffer';
+import { ByteReader } from './byte-reader.ts';
 
-const EMPTY = new Uint8Array(0);
-
-/**
- * Reads consecutive values. It never throws: after the first malformed value, all reads return
- * empty values or 0, `remaining` is 0 and `complete` is false. Callers check `complete` once, at
- * the end. Strings are views into the input, so a bogus length allocates no memory.
- */
-export class SshReader {
-  readonly #bytes: Buffer;
-  #offset = 0;
-  #failed = false;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  }
-
-  get remaining(): number {
-    return this.#failed ? 0 : this.#bytes.length - this.#offset;
-  }
-
-  /** Whether the whole input was read without an error. */
-  get complete(): boolean {
-    return !this.#failed && this.#offset === this.#bytes.length;
-  }
-
-  /** Reads bytes that have no length prefix. */
-  raw(length: number): Uint8Array {
-    const from = this.#take(length);
-    return from === undefined ? EMPTY : this.#bytes.subarray(from, from + length);
-  }
-
-  u8(): number {
-    const from = this.#take(1);
-    return from === undefined ? 0 : this.#bytes.readUInt8(from);
-  }
-
+export class SshReader extends ByteReader {
   u32(): number {
-    const from = this.#take(4);
-    return from === undefined ? 0 : this.#bytes.readUInt32BE(from);
+    return this.raw(4).reduce((sum, byte) => sum * 256 + byte, 0);
   }
 
   u64(): bigint {
-    const from = this.#take(8);
-    return from === undefined ? 0n : this.#bytes.readBigUInt64BE(from);
+    return this.raw(8).reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
   }
 
   string(): Uint8Array {
@@ -58,8 +22,7 @@ export class SshReader {
   /** Reads a string that must be valid UTF-8. */
   text(): string {
     const bytes = this.string();
-    if (!isUtf8(bytes)) this.#failed = true;
-    return this.#failed ? '' : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
+    return Buffer.from(isUtf8(bytes) ? bytes : this.fail()).toString();
   }
 
   /** Reads a string that contains a list of UTF-8 strings, such as a certificate's principals. */
@@ -67,17 +30,9 @@ export class SshReader {
     const inner = new SshReader(this.string());
     const found: string[] = [];
     while (inner.remaining > 0 && found.length < max) found.push(inner.text());
-    if (!inner.complete) this.#failed = true;
-    return this.#failed ? [] : found;
-  }
-
-  #take(length: number): number | undefined {
-    if (this.#failed || length > this.#bytes.length - this.#offset) {
-      this.#failed = true;
-      return undefined;
-    }
-    this.#offset += length;
-    return this.#offset - length;
+    if (inner.complete) return found;
+    this.fail();
+    return [];
   }
 }
 

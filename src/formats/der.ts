@@ -4,6 +4,7 @@
  * value yields the same bytes.
  * @module
  */
+import { ByteReader } from '../base/byte-reader.ts';
 import { toHex } from '../base/bytes.ts';
 
 export const TAG = {
@@ -27,85 +28,43 @@ export const TAG = {
 export const context = (number: number): number => 0x80 | number;
 export const contextConstructed = (number: number): number => 0xa0 | number;
 
-const EMPTY = new Uint8Array(0);
 /** Longest supported length field, which allows values of up to 4 GiB. */
 const MAX_LENGTH_BYTES = 4;
 
-/**
- * Reads consecutive DER values. It never throws: after the first malformed or unexpected value, all
- * reads return empty values, `remaining` is 0 and `complete` is false. Results are views into the
- * input.
- */
-export class DerReader {
-  readonly #bytes: Uint8Array;
-  #offset = 0;
-  #failed = false;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
-  }
-
-  get remaining(): number {
-    return this.#failed ? 0 : this.#bytes.length - this.#offset;
-  }
-
-  /** Whether the whole input was read without an error. */
-  get complete(): boolean {
-    return !this.#failed && this.#offset === this.#bytes.length;
-  }
-
+export class DerReader extends ByteReader {
   /** The tag of the next value, or undefined at the end. */
   get nextTag(): number | undefined {
-    return this.remaining === 0 ? undefined : this.#bytes[this.#offset];
+    return this.peek();
   }
 
   /** Reads the content of the next value, which must have this tag. */
   content(tag: number): Uint8Array {
-    return this.nextTag === tag ? this.any().content : this.#fail();
+    return this.nextTag === tag ? this.any().content : this.fail();
   }
 
   /** Like {@link content}, but includes the tag and length. */
   encoded(tag: number): Uint8Array {
-    return this.nextTag === tag ? this.any().encoded : this.#fail();
+    return this.nextTag === tag ? this.any().encoded : this.fail();
   }
 
   /** Reads the next value, whatever its tag. */
   any(): { readonly tag: number; readonly content: Uint8Array; readonly encoded: Uint8Array } {
-    const start = this.#offset;
-    const tag = this.#byte();
-    const length = this.#length();
-    // Tag numbers above 30 take several bytes. None of the supported formats uses them.
-    if (this.#failed || (tag & 0x1f) === 0x1f || length > this.#bytes.length - this.#offset) {
-      return { tag: 0, content: this.#fail(), encoded: EMPTY };
-    }
-    const from = this.#offset;
-    this.#offset += length;
-    const content = this.#bytes.subarray(from, this.#offset);
-    return { tag, content, encoded: this.#bytes.subarray(start, this.#offset) };
-  }
-
-  #byte(): number {
-    const byte = this.#bytes[this.#offset];
-    if (byte === undefined) this.#failed = true;
-    else this.#offset++;
-    return byte ?? 0;
+    const [content, encoded] = this.spanned(() => {
+      // Tag numbers above 30 take several bytes. None of the supported formats uses them.
+      if ((this.u8() & 0x1f) === 0x1f) this.fail();
+      return this.raw(this.#length());
+    });
+    return { tag: encoded[0] ?? 0, content, encoded };
   }
 
   /** Accepts only the shortest encoding of a definite length. */
   #length(): number {
-    const first = this.#byte();
+    const first = this.u8();
     if (first < 0x80) return first;
     const count = first - 0x80;
-    if (count === 0 || count > MAX_LENGTH_BYTES) this.#failed = true;
-    let length = 0;
-    for (let i = 0; i < count && !this.#failed; i++) length = length * 256 + this.#byte();
-    if (length < 0x80 || length < 256 ** (count - 1)) this.#failed = true;
+    const length = this.raw(count).reduce((sum, byte) => sum * 256 + byte, 0);
+    if (count > MAX_LENGTH_BYTES || length < 0x80 || length < 256 ** (count - 1)) this.fail();
     return length;
-  }
-
-  #fail(): Uint8Array {
-    this.#failed = true;
-    return EMPTY;
   }
 }
 

@@ -4,6 +4,7 @@
  * reject.
  * @module
  */
+import { ByteReader } from '../../base/byte-reader.ts';
 import { solanaAddress } from '../wallet-addresses.ts';
 
 /** The size of a whole transaction, which also has the signatures, is limited to this. */
@@ -33,49 +34,22 @@ export interface SolanaMessage {
   readonly instructions: readonly Instruction[];
 }
 
-/** After a failure, it returns zeros and empty values. */
-class Reader {
-  readonly #bytes: Uint8Array;
-  #offset: number;
-  #failed = false;
-
-  constructor(bytes: Uint8Array, offset: number) {
-    this.#bytes = bytes;
-    this.#offset = offset;
-  }
-
-  get complete(): boolean {
-    return !this.#failed && this.#offset === this.#bytes.length;
-  }
-
-  take(length: number): Uint8Array {
-    this.#failed ||= length > this.#bytes.length - this.#offset;
-    if (this.#failed) return new Uint8Array();
-    this.#offset += length;
-    return this.#bytes.subarray(this.#offset - length, this.#offset);
-  }
-
-  byte(): number {
-    return this.take(1)[0] ?? 0;
-  }
-
+class Reader extends ByteReader {
   /** A compact-u16 in its shortest form. No valid length needs its third byte. */
   length(): number {
-    const low = this.byte();
+    const low = this.u8();
     if (low < 0x80) return low;
-    const high = this.byte();
-    this.#failed ||= high === 0 || high >= 0x80;
+    const high = this.u8();
+    if (high === 0 || high >= 0x80) this.fail();
     return (low & 0x7f) | (high << 7);
   }
 
   bytes(): Uint8Array {
-    return this.take(this.length());
+    return this.raw(this.length());
   }
 
   list<T>(read: () => T): T[] {
-    const items: T[] = [];
-    for (let left = this.length(); left > 0 && !this.#failed; left--) items.push(read());
-    return items;
+    return this.repeat(this.length(), read);
   }
 }
 
@@ -83,19 +57,19 @@ class Reader {
 export function decodeMessage(bytes: Uint8Array): SolanaMessage | undefined {
   if (bytes.length < MIN_BYTES || bytes.length > MAX_BYTES) return undefined;
   const isVersioned = bytes[0] === VERSION_0;
-  const reader = new Reader(bytes, Number(isVersioned));
-  const [signers = 0, readonlySigners = 0, readonlyOthers = 0] = reader.take(3);
+  const reader = new Reader(bytes.subarray(Number(isVersioned)));
+  const [signers = 0, readonlySigners = 0, readonlyOthers = 0] = reader.raw(3);
   // This also excludes later versions, and all text.
   if (readonlySigners >= signers || signers * SIGNATURE_BYTES > MAX_BYTES) return undefined;
-  const keys = reader.list(() => reader.take(ADDRESS_BYTES));
-  const blockhash = reader.take(ADDRESS_BYTES);
+  const keys = reader.list(() => reader.raw(ADDRESS_BYTES));
+  const blockhash = reader.raw(ADDRESS_BYTES);
   const compiled = reader.list(() => ({
-    program: reader.byte(),
+    program: reader.u8(),
     accounts: reader.bytes(),
     data: reader.bytes(),
   }));
   const readLookup = (): number => {
-    reader.take(ADDRESS_BYTES);
+    reader.raw(ADDRESS_BYTES);
     return reader.bytes().length + reader.bytes().length;
   };
   const lookups = isVersioned ? reader.list(readLookup) : [];

@@ -3,6 +3,7 @@
  * does not recognize exactly is reported by its program, because it may move anything.
  * @module
  */
+import { littleEndian } from '../../base/byte-reader.ts';
 import { type Instruction, LOOKED_UP, type SolanaMessage } from './message.ts';
 
 const SYSTEM = '11111111111111111111111111111111';
@@ -68,9 +69,6 @@ export interface Payment {
   isDurable: boolean;
 }
 
-const integerOf = (littleEndian: Uint8Array): bigint =>
-  littleEndian.reduceRight((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
-
 const is = (data: Uint8Array, [tag, length]: readonly [number, number]): boolean =>
   data[0] === tag && data.length === length;
 
@@ -79,13 +77,13 @@ type Decoder = (instruction: Instruction, signer: string, payment: Payment) => b
 
 const addSystem: Decoder = ({ data, accounts: [from, to] }, signer, payment) => {
   // The tag has four bytes.
-  if (integerOf(data.subarray(1, 4)) !== 0n) return false;
+  if (littleEndian(data.subarray(1, 4)) !== 0n) return false;
   if (is(data, ADVANCE_NONCE)) {
     payment.isDurable = true;
     return true;
   }
   if (!is(data, TRANSFER) || to === undefined) return false;
-  if (from === signer) payment.transfers.push({ to, amount: integerOf(data.subarray(4)) });
+  if (from === signer) payment.transfers.push({ to, amount: littleEndian(data.subarray(4)) });
   return true;
 };
 
@@ -95,7 +93,7 @@ const addToken: Decoder = ({ program, data, accounts }, signer, payment) => {
   const [from, to, authority, ...others] = isChecked ? accounts.toSpliced(1, 1) : accounts;
   // Among the other accounts, the signer could sign for a multisig or a transfer hook.
   if (!from || !to || !authority || others.includes(signer)) return false;
-  const [amount, mint] = [integerOf(data.subarray(1, 9)), isChecked ? accounts[1] : undefined];
+  const [amount, mint] = [littleEndian(data.subarray(1, 9)), isChecked ? accounts[1] : undefined];
   if (authority === signer) payment.tokenTransfers.push({ program, from, to, amount, mint });
   return true;
 };
@@ -131,7 +129,7 @@ function transactionFee({ signers, instructions }: SolanaMessage): bigint {
   // Validators ignore bytes after the value, and drop a transaction that sets it twice.
   const budget = ([tag, length]: readonly [number, number]): bigint | undefined => {
     const found = instructions.find((one) => one.program === COMPUTE_BUDGET && one.data[0] === tag);
-    return found && integerOf(found.data.subarray(1, length));
+    return found && littleEndian(found.data.subarray(1, length));
   };
   const limit = budget(COMPUTE_LIMIT) ?? BigInt(instructions.length) * COMPUTE_UNITS.perInstruction;
   const units = limit < COMPUTE_UNITS.max ? limit : COMPUTE_UNITS.max;
