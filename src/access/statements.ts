@@ -34,7 +34,7 @@ export interface RequestedSignature {
   readonly publicKey?: Uint8Array;
   /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
-  /** The hash and the derivation path, as in the API. */
+  /** The hash and the derivation path, as in the API. The hash of a PSBT is `PSBT_HASH`. */
   readonly hash?: string;
   readonly path?: string;
   /** The note for approvers, which the API calls `meta`. */

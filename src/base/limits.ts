@@ -113,6 +113,10 @@ export const LIMITS = {
    * preimage, the data whose hash the message contains.
    */
   signMessageBytes: SIGN_MESSAGE_BYTES,
+  /** A PSBT. It shares a frame with the other fields of a session's items. */
+  psbtBytes: 524_288,
+  /** A PSBT's inputs and outputs with a derivation path. A standard transaction has at most 1,738 inputs. */
+  psbtPaths: 2_048,
   /** The largest message to sign that a key's configuration can allow. */
   largeMessageBytes: LARGE_MESSAGE_BYTES,
   /** Disk space per host for messages above `signMessageBytes` while they are being signed. */

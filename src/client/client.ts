@@ -516,6 +516,8 @@ const noDaemonError = (): BzzzError =>
     details: { sent: false },
   });
 
-/** A token has its own rights on each host, so `call` repeats only what changes nothing. */
-const kindOf = (route: string): CallKind =>
-  route.startsWith('GET ') || ALWAYS_RETRIED.includes(route) ? 'read' : 'other';
+/** A token has its own rights on each host, so `call` repeats only what changes nothing. A PSBT fails over like `sign`. */
+function kindOf(route: string): CallKind {
+  if (route === 'POST /v1/sign/psbt') return 'sign';
+  return route.startsWith('GET ') || ALWAYS_RETRIED.includes(route) ? 'read' : 'other';
+}

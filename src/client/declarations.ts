@@ -66,6 +66,7 @@ export type KeyField = 'name' | 'key' | 'request' | 'header';
 /** The routes whose path does not show it. The checks of those with null look the key up themselves. */
 const KEY_FIELDS: Readonly<Record<string, KeyField | null>> = {
   'POST /v1/sign': 'request',
+  'POST /v1/sign/psbt': 'request',
   'POST /v1/decrypt': 'header',
   'POST /v1/decrypt/age': 'header',
   'GET /v1/keys/{name}': null,

@@ -19,7 +19,7 @@ const CACHE_ENTRIES = 10_000;
  * The client's timeout if the caller gives none. It is this long because approvers can take a day
  * to approve a request. The daemon applies its own default timeout, which is shorter.
  */
-const MAX_TIMEOUT_MS = 24 * 3_600_000;
+export const MAX_TIMEOUT_MS = 24 * 3_600_000;
 /** Extra time, so that the daemon reports the timeout before the client does. */
 export const GRACE_MS = 2_000;
 

@@ -24,6 +24,12 @@ export const SOL: Currency = {
   examples: '0.5sol or 5000lamports',
 };
 
+export const BTC: Currency = {
+  decimals: { sat: 0, sats: 0, btc: 8 },
+  unitFor: () => 'BTC',
+  examples: '0.01btc or 5000sat',
+};
+
 const AMOUNT = /^(?=\.?\d)(\d{0,78})(?:\.(\d{1,18}))? ?([a-z]+)$/;
 
 /**

@@ -78,8 +78,9 @@ const CONDITIONS: Readonly<Record<MessageFormat, SniffCondition | undefined>> = 
   'eth-tx': undefined,
   'eth-message': undefined,
   'eth-typed': undefined,
-  // A key's rules may not allow it together with `raw`.
+  // A key's rules may not allow these two together with `raw`.
   'sol-tx': undefined,
+  'btc-tx': undefined,
   digest: undefined,
   raw: undefined,
 };

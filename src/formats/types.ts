@@ -18,6 +18,7 @@ export const MESSAGE_FORMATS = [
   'eth-message',
   'eth-typed',
   'sol-tx',
+  'btc-tx',
   'digest',
   'raw',
 ] as const;
@@ -38,6 +39,9 @@ export const isSshSuite = (name: string): name is 'ed25519' | 'ecdsa-p256' =>
 /** How an ECDSA message becomes the digest that is signed. With `none`, it is the digest. */
 export const ECDSA_HASHES = ['sha256', 'keccak256', 'none'] as const;
 export type EcdsaHash = (typeof ECDSA_HASHES)[number];
+
+/** In a user's signed request, this hash means that the message is a PSBT, whose sighashes are signed. */
+export const PSBT_HASH = 'bip341';
 
 export const BITCOIN_NETWORKS = ['mainnet', 'testnet', 'signet', 'regtest'] as const;
 export type BitcoinNetwork = (typeof BITCOIN_NETWORKS)[number];

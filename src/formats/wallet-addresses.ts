@@ -6,29 +6,22 @@
 import { ripemd160 } from '@noble/hashes/legacy.js';
 import { sha256 } from '@noble/hashes/sha2.js';
 import { concatBytes } from '@noble/hashes/utils.js';
-import { base58, bech32, bech32m, createBase58check } from '@scure/base';
+import { base58, bech32 } from '@scure/base';
+import { base58check, witnessAddress } from './bitcoin-address.ts';
 import type { BitcoinNetwork } from './types.ts';
 
 /** A Solana address is the Ed25519 public key in Base58. */
 export const solanaAddress = (publicKey: Uint8Array): string => base58.encode(publicKey);
 
-const ADDRESS_PREFIXES: Readonly<Record<BitcoinNetwork, string>> = {
-  mainnet: 'bc',
-  testnet: 'tb',
-  signet: 'tb',
-  regtest: 'bcrt',
-};
-
 /** Encodes an x-only output key as a witness program of version 1 (BIP 341, BIP 350). */
 export const taprootAddress = (
   outputKey: Uint8Array,
   network: BitcoinNetwork = 'mainnet',
-): string => bech32m.encode(ADDRESS_PREFIXES[network], [1, ...bech32m.toWords(outputKey)]);
+): string => witnessAddress(1, outputKey, network);
 
 /** These version bytes encode as "xpub" and "tpub". All test networks share the second. */
 const [XPUB_VERSION, TPUB_VERSION] = [0x0488b21e, 0x043587cf];
 const XPUB_BYTES = 78;
-const base58check = createBase58check(sha256);
 
 export interface Xpub {
   /** A compressed point. */

@@ -5,7 +5,7 @@
  */
 
 import type { ClusterId, KeyId, RequestId } from '../base/brands.ts';
-import { taggedHashHex } from '../base/bytes.ts';
+import { taggedHashHex, toHex } from '../base/bytes.ts';
 import { optionsOf } from './signing-options.ts';
 import type { SignProposal, WireOptions } from './types.ts';
 
@@ -21,9 +21,10 @@ export interface RequestParts extends WireOptions {
 /** Returns the tagged SHA-256 of the parts, in hex. */
 export function requestIdOf(request: RequestParts): RequestId {
   const { clusterId, keyId, purpose, messageHash } = request;
-  const { hash, path } = optionsOf(request);
+  const { hash, path, merkleRoot } = optionsOf(request);
   const id = (domain: string, ...options: readonly string[]): RequestId =>
     taggedHashHex(domain, clusterId, keyId, purpose, messageHash, ...options) as RequestId;
+  if (merkleRoot !== undefined) return id('bzzz/request/4', path.join('/'), toHex(merkleRoot));
   if (hash !== undefined) return id('bzzz/request/2', hash, path.join('/'));
   return path.length === 0 ? id('bzzz/request/1') : id('bzzz/request/3', path.join('/'));
 }

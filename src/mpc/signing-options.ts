@@ -5,6 +5,8 @@
  */
 
 import { z } from 'zod';
+import { toHex } from '../base/bytes.ts';
+import { field } from '../base/codec.ts';
 import { ECDSA_HASHES, type EcdsaHash } from '../formats/types.ts';
 import { formatPath } from '../threshold/derivation/path.ts';
 import {
@@ -18,26 +20,36 @@ import type { SigningOptions, WireOptions } from './types.ts';
 
 const steps = z.array(z.int().min(0).max(MAX_PATH_INDEX)).max(MAX_PATH_STEPS);
 
+const merkleRoot: z.ZodType<Uint8Array> = field.bytes(32).or(field.bytes(0));
+
 /** The schemas of {@link WireOptions}. Each request has exactly one encoding. */
 export const wireOptionFields = {
   ecdsa: z.strictObject({ hash: z.enum(ECDSA_HASHES), path: steps.readonly() }).exactOptional(),
   frost: z.strictObject({ path: steps.min(1).readonly() }).exactOptional(),
+  taproot: z.strictObject({ path: steps.readonly(), merkleRoot }).exactOptional(),
 };
 
-export const optionsOf = ({ ecdsa, frost }: WireOptions): SigningOptions => ({
+export const optionsOf = ({ ecdsa, frost, taproot }: WireOptions): SigningOptions => ({
   hash: ecdsa?.hash,
   path: (ecdsa ?? frost)?.path ?? [],
+  ...taproot,
 });
 
+/** Equal for equal options. */
+export const optionsText = ({ hash, path, merkleRoot }: SigningOptions): string =>
+  `${hash} ${formatPath(path)} ${merkleRoot && toHex(merkleRoot)}`;
+
 /** The inverse of {@link optionsOf}. */
-export function wireOptions({ hash, path }: SigningOptions): WireOptions {
+export function wireOptions({ hash, path, merkleRoot }: SigningOptions): WireOptions {
+  if (merkleRoot !== undefined) return { taproot: { path, merkleRoot } };
   if (hash !== undefined) return { ecdsa: { hash, path } };
   return path.length === 0 ? {} : { frost: { path } };
 }
 
 /** Whether exactly the ECDSA suites have a hash, and only suites with derivation have a path. */
 export function optionsFitSuite(wire: WireOptions & { readonly suite: SuiteName }): boolean {
-  const { suite, ecdsa, frost } = wire;
+  const { suite, ecdsa, frost, taproot } = wire;
+  if (taproot !== undefined && (suite !== 'secp256k1-tr' || frost !== undefined)) return false;
   if ((ecdsa !== undefined) !== isEcdsaSuite(suite)) return false;
   if (frost !== undefined && !isFrostSuite(suite)) return false;
   return isDerivationSuite(suite) || optionsOf(wire).path.length === 0;

@@ -316,6 +316,7 @@ type FakeParty = Pick<
   | 'importKey'
   | 'importPrivateKey'
   | 'sign'
+  | 'signPsbt'
   | 'encrypt'
   | 'decrypt'
   | 'unwrapFileKey'
@@ -555,6 +556,8 @@ export function fakeNode(): FakeNode {
       return KEY;
     },
     exportKey: async (name, format) => note('exportKey', [name, format], '-----BEGIN\n'),
+    signPsbt: async (request) =>
+      note('signPsbt', [request], { txid: 'ab', messageHash: 'cd', signatures: [] }),
     sign: async (request) => {
       const { message } = request;
       const bytes =

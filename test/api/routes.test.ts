@@ -148,6 +148,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/results': [`/v1/results?address=${ADDRESS}`],
   'POST /v1/results/verify': ['/v1/results/verify', { address: ADDRESS, message: '00' }],
   'POST /v1/sign': ['/v1/sign', { key: 'release', message: '00ff' }],
+  'POST /v1/sign/psbt': ['/v1/sign/psbt', { key: 'release', psbt: 'cHNidP8=' }],
   'POST /v1/keys/:name/encrypt': ['/v1/keys/release/encrypt', { plaintext: 'aGk=' }],
   'POST /v1/decrypt': ['/v1/decrypt', { key: 'release', ciphertext: 'AQ==' }],
   'POST /v1/decrypt/age': [

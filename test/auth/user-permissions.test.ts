@@ -144,7 +144,13 @@ describe('on every route', () => {
     ['approver', KEY_READS],
     [
       'signer',
-      [...KEY_READS, 'POST /v1/sign', 'POST /v1/ca/:key/certificates', 'POST /v1/ca/:key/renew'],
+      [
+        ...KEY_READS,
+        'POST /v1/sign',
+        'POST /v1/sign/psbt',
+        'POST /v1/ca/:key/certificates',
+        'POST /v1/ca/:key/renew',
+      ],
     ],
     ['revoker', [...KEY_READS, 'POST /v1/ca/:key/revoke', 'POST /v1/ca/:key/lists']],
     [

@@ -252,6 +252,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/shutdown': plain,
   // One in twenty is signed. The others name keys that do not exist.
   'POST /v1/sign': body((n) => ({ key: n % 20 === 0 ? 'release' : `key-${n}`, message: hex(n) })),
+  'POST /v1/sign/psbt': body((n) => ({ key: 'release', psbt: hex(n) })),
   'POST /v1/keys/:name/encrypt': body((n) => ({ plaintext: hex(n), label: `label-${n}` })),
   'POST /v1/decrypt': body((n) => ({ key: 'release', ciphertext: hex(n), label: `label-${n}` })),
   'POST /v1/decrypt/age': body((n) => ({ identity: hex(n), stanzas: [] })),

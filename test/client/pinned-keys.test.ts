@@ -85,6 +85,7 @@ describe('every route that takes a key', () => {
 
   const BODIES: Readonly<Record<string, object>> = {
     'POST /v1/sign': { key: 'k', message: '00' },
+    'POST /v1/sign/psbt': { key: 'k', psbt: 'cHNidP8=' },
     'POST /v1/decrypt': { key: 'k', ciphertext: CIPHERTEXT },
     'POST /v1/decrypt/age': { key: 'k', identity: ageIdentity(PUBLIC_KEY), stanzas: [] },
     'POST /v1/keys/{name}/encrypt': { plaintext: '' },

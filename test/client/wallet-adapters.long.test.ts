@@ -3,7 +3,7 @@
  * of its own, because bitcoinjs-lib and bitcore-lib have global state.
  */
 import * as kit from '@solana/kit';
-import { initEccLib, networks, Psbt, payments } from 'bitcoinjs-lib';
+import { initEccLib, networks, opcodes, Psbt, payments, script, Transaction } from 'bitcoinjs-lib';
 import * as ecc from 'tiny-secp256k1';
 import * as viem from 'viem';
 import { publicKeyToAddress } from 'viem/accounts';
@@ -13,11 +13,12 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { sha256 } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { connect } from '../../src/client/node/connect.ts';
-import type { SignOptions } from '../../src/client/types.ts';
+import type { Connector, SignOptions } from '../../src/client/types.ts';
 import { taprootSigner } from '../../src/client/wallets/bitcoin.ts';
 import type { WalletClient } from '../../src/client/wallets/derived-signer.ts';
 import { solanaSigner } from '../../src/client/wallets/solana.ts';
 import { viemAccount } from '../../src/client/wallets/viem.ts';
+import { decodePsbt } from '../../src/formats/bitcoin/psbt.ts';
 import { parseKeccakMessage } from '../../src/formats/ethereum/parse.ts';
 import { checkSpend } from '../support/taproot-spend.ts';
 
@@ -33,7 +34,8 @@ const path = 'm/0/42';
 function recording() {
   const lookups: string[] = [];
   const requests: (SignOptions & { key: string; message: Uint8Array })[] = [];
-  const client: WalletClient = {
+  const client: WalletClient & Pick<Connector, 'call'> = {
+    call: (route, input) => mock.call(route, input),
     key(name) {
       lookups.push(name);
       return mock.key(name);
@@ -139,7 +141,7 @@ describe('a signer', () => {
 
 describe("a refusal reaches the caller through the wallet library's client", async () => {
   const refusal = new BzzzError('REFUSED_BY_POLICY', 'the value exceeds the limit');
-  const client: WalletClient = { key: mock.key, sign: () => Promise.reject(refusal) };
+  const client = { ...recording().client, sign: () => Promise.reject(refusal) };
   const account = await viemAccount(client, ethereum, { path });
   const transport = viem.custom({ request: async () => '0x1' });
   const wallet = viem.createWalletClient({ account, chain: mainnet, transport });
@@ -400,6 +402,121 @@ describe('taprootSigner', () => {
       ).valid;
     expect(validAt(1_000)).toEqual([true, true, true, true]);
     expect(validAt(1_001)).toEqual([false, false, false, false]);
+  });
+
+  describe('signPsbt', async () => {
+    const at = (path: string) => taprootSigner(mock, bitcoin, { path, network: 'testnet' });
+    const [root, signer, other] = await Promise.all([at('m'), at(path), at('m/1/0')]);
+    const network = networks.testnet;
+    const spending = (...inputs: readonly { output?: Uint8Array | undefined }[]) => {
+      const psbt = new Psbt({ network });
+      for (const [index, { output, ...fields }] of inputs.entries()) {
+        const witnessUtxo = { script: output!, value: 1_000n };
+        psbt.addInput({ hash: 'ab'.repeat(32), index, witnessUtxo, ...fields });
+      }
+      return psbt.addOutput({ address: other.address, value: 900n });
+    };
+    const own = { output: signer.output };
+    const through = (call: (route: never, input: never) => Promise<unknown>, options = {}) =>
+      taprootSigner({ ...recording().client, call } as never, bitcoin, { path, ...options });
+
+    it('spends every output whose internal key it provides, at several paths', async () => {
+      const coins = [root, signer].flatMap(({ output, tapInternalKey }) => {
+        const leaf = { output: script.compile([tapInternalKey, opcodes.OP_CHECKSIG]) };
+        const tree = payments.p2tr({ internalPubkey: tapInternalKey, scriptTree: leaf });
+        const plain = payments.p2tr({ internalPubkey: tapInternalKey });
+        return [
+          { output, sighashType: Transaction.SIGHASH_ALL },
+          { output: plain.output, tapInternalKey },
+          { output: tree.output, tapInternalKey, tapMerkleRoot: tree.hash },
+        ];
+      });
+      const psbt = await signer.signPsbt(spending(...coins), { paths: ['m'] });
+      const spent = coins.map(({ output }) => ({
+        address: payments.p2tr({ output: output!, network }).address!,
+        satoshis: 1_000,
+      }));
+      const hex = psbt.finalizeAllInputs().extractTransaction().toHex();
+      expect(checkSpend(hex, spent).valid).toEqual(coins.map(() => true));
+    });
+
+    it('names its change in one request, and leaves foreign and signed inputs alone', async () => {
+      const bodies: { psbt: string }[] = [];
+      const recorded = await through(
+        (route, input) => {
+          bodies.push(Object(input).body);
+          return mock.call(route, input);
+        },
+        { meta: 'invoice 7', timeoutMs: 999.5, network: 'regtest' },
+      );
+      const earlier = new Transaction();
+      earlier.addInput(new Uint8Array(32).fill(1), 0);
+      earlier.setWitness(0, [Uint8Array.of(1)]);
+      earlier.addOutput(payments.p2pkh({ hash: new Uint8Array(20) }).output!, 5n);
+      const psbt = spending(own, { output: root.output }, own);
+      psbt.addInput({ hash: earlier.getHash(), index: 0, nonWitnessUtxo: earlier.toBuffer() });
+      psbt.updateInput(2, { tapKeySig: new Uint8Array(64) });
+      await recorded.signPsbt(psbt, { paths: ['m/1/0'] });
+      expect(psbt.data.inputs.map(({ tapKeySig }) => tapKeySig?.some(Boolean))).toEqual([
+        true,
+        undefined,
+        false,
+        undefined,
+      ]);
+      expect(bodies).toMatchObject([{ key: bitcoin.keyId, meta: 'invoice 7', timeoutMs: 1_000 }]);
+      expect(decodePsbt(Uint8Array.fromBase64(bodies[0]!.psbt))).toMatchObject({
+        network: 'regtest',
+        origins: [{ path: [1, 0] }],
+        inputs: [{}, {}, {}, { spent: { value: 5n } }],
+      });
+    });
+
+    it.each([
+      [() => spending({ output: other.output }), {}, 'no unsigned input of this signer'],
+      [() => spending({ ...own, sighashType: 0x81 } as never), {}, 'input amounts open'],
+      [() => spending(own).addInput({ hash: 'cd'.repeat(32), index: 0 }), {}, 'input 1 has no'],
+      [
+        () => spending({ output: other.output, tapInternalKey: signer.tapInternalKey } as never),
+        {},
+        'spends another script',
+      ],
+      [() => spending(own).toBase64(), {}, 'invalid PSBT'],
+      [() => spending(own), { path }, 'unknown option "path"'],
+      [() => spending(own), { paths: ["m/86'"] }, 'hardened'],
+    ])('explains mistake %#', async (build, options, message) => {
+      await expect(signer.signPsbt(build() as Psbt, options as never)).rejects.toMatchObject({
+        code: 'BAD_REQUEST',
+        message: expect.stringContaining(message),
+      });
+    });
+
+    type Signatures = { input: number; signature: string }[];
+    it.each([
+      (all: Signatures) => all.slice(0, 1),
+      (all: Signatures) => all.map((one) => ({ ...one, signature: all[0]!.signature })),
+      () => 7,
+    ])('adds no signature if one is false (%#)', async (lie) => {
+      const deceived = await through(async (route, input) => ({
+        signatures: lie(Object(await mock.call(route, input)).signatures),
+      }));
+      const psbt = spending(own, own);
+      await expect(deceived.signPsbt(psbt)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+      expect(psbt.data.inputs.filter(({ tapKeySig }) => tapKeySig)).toEqual([]);
+    });
+
+    it('reports a refusal, an abort and a change of the PSBT', async () => {
+      const refusal = new BzzzError('REFUSED_BY_POLICY', 'the value exceeds the limit');
+      const refused = await through(() => Promise.reject(refusal));
+      await expect(refused.signPsbt(spending(own))).rejects.toBe(refusal);
+      const caller = new AbortController();
+      const aborted = await taprootSigner(mock, bitcoin, { path, signal: caller.signal });
+      caller.abort();
+      await expect(aborted.signPsbt(spending(own))).rejects.toMatchObject({ code: 'INTERRUPTED' });
+      const psbt = spending(own);
+      const pending = signer.signPsbt(psbt);
+      psbt.addOutput({ address: root.address, value: 1n });
+      await expect(pending).rejects.toMatchObject({ code: 'CONFLICT' });
+    });
   });
 
   it('refuses to sign with ECDSA', async () => {

@@ -423,6 +423,49 @@ export const sign = operation({
   },
 });
 
+const psbtBody = r.psbtRequest.extend({ evidence: evidenceField });
+
+const signPsbt = operation({
+  summary: "Sign the key's Taproot inputs of a Bitcoin transaction",
+  description:
+    'Every input needs its witness UTXO. Those of the key, and the change, also need their ' +
+    'internal key and its derivation path. A request that fails or times out may still be signed.',
+  scope: 'sign',
+  budget: API_BUDGETS.work,
+  retry: 'joined',
+  trust: { oneHost: 'signature' },
+  target: ({ node }, { body: { key: name } }: Call<unknown, z.output<typeof psbtBody>>) => ({
+    key: node.party.findKey(name).keyId as KeyId,
+    name,
+  }),
+  audit: {
+    action: 'key.sign',
+    describe(call, result) {
+      if (call === undefined) return {};
+      const messageHash = toHex(sha256(Buffer.from(call.body.psbt, 'base64')));
+      const approvedBy = result?.decisions && approversOf(result.decisions);
+      return { details: { messageHash, ...(approvedBy && { approvedBy }) } };
+    },
+  },
+  body: psbtBody,
+  response: s.psbtSignatures,
+  isExpensive: true,
+  run: ({ node }, call) => {
+    const { target, caller, operationId, signal } = call;
+    const { evidence, ...body } = call.body;
+    const request = {
+      ...body,
+      key: target !== undefined && 'key' in target ? target.key : body.key,
+      psbt: decodeField('psbt', body.psbt, 'base64'),
+      requestedBy: caller,
+      operationId,
+    };
+    return useEvidence(node, call, evidence, (guarded) =>
+      memberParty(node).signPsbt({ ...request, ...guarded }, signal),
+    );
+  },
+});
+
 export const keyRoutes = {
   'POST /v1/keys': { operation: createKey, status: 201 },
   'POST /v1/owned-keys': { operation: createOwnedKey },
@@ -436,4 +479,5 @@ export const keyRoutes = {
   'POST /v1/keys/import-private': { operation: importPrivateKey },
   'POST /v1/keys/:name/verify': { operation: verify },
   'POST /v1/sign': { operation: sign },
+  'POST /v1/sign/psbt': { operation: signPsbt },
 } satisfies RouteTable;

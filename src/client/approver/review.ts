@@ -11,10 +11,12 @@ import { escapeText } from '../../base/escape.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { describeRaw, rawMessage } from '../../formats/raw.ts';
 import type { RequestSummary } from '../../formats/types.ts';
-import { ECDSA_HASHES } from '../../formats/types.ts';
+import { ECDSA_HASHES, PSBT_HASH } from '../../formats/types.ts';
 import { pendingContent } from '../../mpc/api/approval-schemas.ts';
+import { readSpend } from '../../mpc/policy/psbt-request.ts';
 import { hashRequest } from '../../mpc/policy/request.ts';
 import { parseOptions } from '../../mpc/policy/request-options.ts';
+import { bitcoinDetails } from '../../mpc/review/bitcoin.ts';
 import { decryptionSummary } from '../../mpc/review/decryption.ts';
 import { type Detail, listRow, row } from '../../mpc/review/detail.ts';
 import { requestDetails } from '../../mpc/review/message.ts';
@@ -71,10 +73,14 @@ function signingDisplay(
     const what = describeRaw(rawMessage(message, subject.messageHash));
     return { what, details: [row('note', 'the message is identical to your copy'), ...path] };
   }
-  const hash = ECDSA_HASHES.find((name) => name === subject.hash);
-  if (hash !== subject.hash) throw falseResponse(host, 'sent a request with an unknown hash');
   const groupKey = new Uint8Array(Buffer.from(view.key.groupKey, 'hex'));
   const key = { ...view.key, keyId: view.key.keyId as KeyId, groupKey, purpose: '' };
+  if (subject.hash === PSBT_HASH) {
+    const { parsed } = readSpend(key, message);
+    return { what: parsed, details: bitcoinDetails(parsed) };
+  }
+  const hash = ECDSA_HASHES.find((name) => name === subject.hash);
+  if (hash !== subject.hash) throw falseResponse(host, 'sent a request with an unknown hash');
   const options = parseOptions(key, { hash, path: subject.path });
   const request = hashRequest(key, { message, shown, options }, clusterId);
   return { what: request.parsed(), details: requestDetails(request) };
@@ -85,7 +91,9 @@ async function fetchContent({ host, view }: Pending, subject: SignSubject): Prom
     path: { id: view.id },
   });
   const texts = parseResponse(host, pendingContent, response);
-  const [message, shown] = [texts.message, texts.shown].map((text) =>
+  // For a PSBT, the host has the request of its first input.
+  const parts = subject.hash === PSBT_HASH ? [texts.shown] : [texts.message, texts.shown];
+  const [message, shown] = parts.map((text) =>
     text === undefined ? undefined : new Uint8Array(Buffer.from(text, 'base64')),
   );
   if (message === undefined || message.length > LIMITS.signMessageBytes) return {};

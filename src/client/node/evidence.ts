@@ -16,6 +16,7 @@ import { ACCESS_LIMITS } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { OPERATION_HEADER } from '../../base/token-text.ts';
+import { PSBT_HASH } from '../../formats/types.ts';
 import { encodeBatch } from '../batcher.ts';
 import { type RouteWith, routeOf } from '../declarations.ts';
 import type { BatchPart } from '../host.ts';
@@ -89,6 +90,12 @@ async function signSubject(
   };
 }
 
+async function psbtSubject({ key, psbt, meta }: Fields): Promise<Subject | undefined> {
+  if (!isText(key) || !isText(psbt)) return undefined;
+  const messageHash = await hashOf(fromBase64(psbt));
+  return { action: 'sign', key, messageHash, hash: PSBT_HASH, ...noteOf(meta) };
+}
+
 /** The daemon rejects a longer note, with a better error than for invalid evidence. */
 const noteOf = (meta: unknown): { readonly note?: string } =>
   isText(meta) && meta !== '' && Buffer.byteLength(meta) <= LIMITS.metaBytes ? { note: meta } : {};
@@ -137,6 +144,7 @@ const CREATE = 'POST /v1/owned-keys';
 
 const SUBJECTS: Readonly<Record<string, SubjectOf>> = {
   'POST /v1/sign': signSubject,
+  'POST /v1/sign/psbt': psbtSubject,
   'POST /v1/decrypt': decryptSubject,
   'POST /v1/decrypt/age': ageSubject,
   'POST /v1/ca/{key}/revoke': revokeSubject,

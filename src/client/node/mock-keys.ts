@@ -7,13 +7,16 @@ import { decodeField, validate } from '../../base/api-input.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { taprootScript } from '../../formats/bitcoin-address.ts';
 import { encryptRequest, messageOf } from '../../mpc/api/encryption.ts';
-import { createKeyRequest, verifyRequest } from '../../mpc/api/requests.ts';
-import { exportQuery } from '../../mpc/api/responses.ts';
+import { psbtResponse } from '../../mpc/api/psbt-response.ts';
+import { createKeyRequest, psbtRequest, verifyRequest } from '../../mpc/api/requests.ts';
+import { exportQuery, type PsbtResponse } from '../../mpc/api/responses.ts';
 import { checkComposition } from '../../mpc/composition.ts';
 import { exportPublicKey } from '../../mpc/keys/public-export.ts';
 import { newRuleTexts } from '../../mpc/policy/formats/new-rules.ts';
 import { parseRules } from '../../mpc/policy/formats/rule-text.ts';
+import { readSpend } from '../../mpc/policy/psbt-request.ts';
 import {
   parseOptions,
   prepareSigning,
@@ -35,9 +38,9 @@ import {
   openCiphertext,
   parseCiphertext,
 } from '../../threshold/decrypt/tdh2.ts';
+import { deriveKey } from '../../threshold/derivation/derive.ts';
 import { DEFAULT_SUITE } from '../../threshold/suite-names.ts';
 import { frostSuiteOf, suiteOf } from '../../threshold/suites/index.ts';
-import { taprootScript } from '../../threshold/suites/secp256k1-tr.ts';
 import { routeOf } from '../declarations.ts';
 import { hostRandom } from '../host-clock.ts';
 import { pageOf } from '../key-pages.ts';
@@ -162,6 +165,8 @@ export class MockKeys implements KeyBackend {
         return { valid: verify(named(), { ...query, ...body() }) };
       case 'POST /v1/keys/{name}/encrypt':
         return encrypt(named(), body());
+      case 'POST /v1/sign/psbt':
+        return this.#signPsbt(body());
       case 'POST /v1/decrypt':
         return this.#decrypt(body());
       default:
@@ -186,6 +191,16 @@ export class MockKeys implements KeyBackend {
     const key = this.#find(name);
     if (key !== undefined) return key;
     throw new BzzzError('NOT_FOUND', `key "${name}" not found`, { hint: 'call createKey() first' });
+  }
+
+  #signPsbt(body: unknown): PsbtResponse {
+    const request = validate('body', psbtRequest, body);
+    const key = this.#get(request.key);
+    const spend = readSpend(key, decodeField('psbt', request.psbt, 'base64'));
+    const signatures = [...spend.inputs.values()].map(({ path, merkleRoot, sighash }) =>
+      signSchnorr('secp256k1-tr', sighash, key.secret, deriveKey(key, path, merkleRoot)),
+    );
+    return psbtResponse(spend, signatures);
   }
 
   #decrypt({

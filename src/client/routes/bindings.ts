@@ -101,6 +101,7 @@ export const BINDINGS: Readonly<Record<string, Binding>> = {
   'POST /v1/setup/join': { body: 'json' },
   'POST /v1/shutdown': { status: 202 },
   'POST /v1/sign': { body: 'message' },
+  'POST /v1/sign/psbt': { body: 'json' },
   'POST /v1/snapshot/kept': { body: 'json' },
   'POST /v1/tokens': { body: 'json', status: 201 },
   'POST /v1/tokens/{id}/rotate': { body: 'json' },

@@ -67,6 +67,7 @@ export const DECLARED = {
   'POST /v1/keys/import-private': ['if-unsent', 'one-host'],
   'POST /v1/keys/{name}/verify': ['always', 'confirmed'],
   'POST /v1/sign': ['joined', 'one-host'],
+  'POST /v1/sign/psbt': ['joined', 'one-host'],
   'GET /v1/results': ['always', 'verified'],
   'POST /v1/results/verify': ['always', 'verified'],
   'POST /v1/keys/{name}/refresh': ['if-unsent', 'confirmed'],

@@ -173,6 +173,15 @@ export interface KeysRoutes {
       decisions?: Decision[];
     };
   };
+  'POST /v1/sign/psbt': {
+    body: { key: string; meta?: string; timeoutMs?: number; psbt: string; evidence?: string };
+    result: {
+      txid: string;
+      messageHash: string;
+      signatures: { input: number; signature: string }[];
+      decisions?: Decision[];
+    };
+  };
   'GET /v1/results': {
     query: { address: string };
     result: {

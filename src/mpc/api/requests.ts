@@ -254,6 +254,10 @@ export type SignRequest = Omit<ViewOf<typeof signRequest>, 'message' | 'encoding
     readonly operationId?: string | undefined;
   };
 
+export const psbtRequest = signRequest.pick({ key: true, meta: true, timeoutMs: true }).extend({
+  psbt: z.string().meta({ description: 'A PSBT of version 0, in base64' }),
+});
+
 export const verifyRequest = z.strictObject({
   message: z
     .string()

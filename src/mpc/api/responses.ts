@@ -448,6 +448,17 @@ export const signature = z.strictObject({
 });
 export type SignResponse = ViewOf<typeof signature>;
 
+export const psbtSignatures = z.strictObject({
+  txid: hex,
+  /** SHA-256 of the PSBT. */
+  messageHash: hex,
+  signatures: z
+    .array(z.strictObject({ input: count, signature: hex }))
+    .meta({ description: "The key path signature of each of the key's inputs, as in its witness" }),
+  decisions,
+});
+export type PsbtResponse = ViewOf<typeof psbtSignatures>;
+
 export const result = signature
   .pick({
     signature: true,

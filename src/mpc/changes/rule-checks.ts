@@ -38,6 +38,7 @@ function checkEthereumRule({ form, limits }: FormatRule, suite: SuiteName): void
 /** Whether the verifiers of a rule's format accept the signatures of a suite. */
 function supportsFormat(suite: SuiteName, format: string): boolean {
   if (format === 'raw') return true;
+  if (format === 'btc-tx') return suite === 'secp256k1-tr';
   if (format === 'x509' || format === 'jws') return isStandardSuite(suite);
   return format.startsWith('ssh') ? isSshSuite(suite) : suite === 'ed25519';
 }
@@ -49,7 +50,9 @@ export function checkRulesFitSuite(rules: readonly FormatRule[], suite: SuiteNam
   if (other !== undefined) {
     throw badRequest(
       `${suite} keys do not support the ${other.form} format`,
-      'create an ed25519 key, or allow only the raw format',
+      other.form === 'btc-tx'
+        ? 'create a key with --suite secp256k1-tr'
+        : 'create an ed25519 key, or allow only the raw format',
     );
   }
   if (rules.some(limitsPath) && !isDerivationSuite(suite))

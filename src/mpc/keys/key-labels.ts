@@ -23,6 +23,7 @@ const FORMAT_NAMES: Readonly<Record<string, string>> = {
   'eth-message': 'Ethereum messages',
   'eth-typed': 'Ethereum typed data',
   'sol-tx': 'Solana transactions',
+  'btc-tx': 'Bitcoin transactions',
   digest: 'digests',
   raw: 'raw messages',
 } satisfies Record<MessageFormat, string>;

@@ -37,6 +37,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseAgeIdentity } from '../../formats/age-key.ts';
+import { PSBT_HASH } from '../../formats/types.ts';
 import { refusalHint } from '../request-errors.ts';
 import { optionFields } from '../signing-options.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
@@ -293,12 +294,18 @@ function signingDifference(
 ): string | undefined {
   if (requested.publicKey && !equalBytes(requested.publicKey, key.groupKey)) return 'public key';
   if (content === undefined) return undefined;
+  const note = (requested.note ?? '') === (content.meta ?? '') ? undefined : 'note';
+  // The PSBT determines the sighashes and their paths.
+  if (requested.hash === PSBT_HASH)
+    return content.spend && equalBytes(requested.messageHash, content.spend.hash)
+      ? note
+      : 'message';
   if (!equalBytes(requested.messageHash, content.messageHash)) return 'message';
   const options = refusing('evidence', key, () => parseOptions(key, requested as OptionFields));
   const [wanted, actual] = [optionFields(options), optionFields(content.options)];
   if (wanted.hash !== actual.hash) return 'hash function';
-  if (wanted.path !== actual.path) return 'derivation path';
-  return (requested.note ?? '') === (content.meta ?? '') ? undefined : 'note';
+  if (wanted.path !== actual.path || content.options.merkleRoot) return 'derivation path';
+  return note;
 }
 
 /** One item must match in all of its fields. An invalid item does not void the others. */

@@ -94,6 +94,10 @@ export function checkHasProgram(
   });
 }
 
+/** Equal for the items of a session that one run decides: the inputs of a PSBT at one path. */
+export const programScope = ({ spend, options, meta, requestId }: SigningRequest): string =>
+  spend ? `${toHex(spend.hash)} ${options.path} ${meta}` : requestId;
+
 /** Calls {@link runProgram} for a signing request. */
 export const checkProgram = (
   hook: PolicyHook | undefined,

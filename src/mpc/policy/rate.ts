@@ -14,6 +14,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
 import { refusalHint } from '../request-errors.ts';
 import type { KeyInfo } from '../types.ts';
+import type { Spend } from './psbt-request.ts';
 
 const MINUTE_MS = 60_000;
 /**
@@ -29,6 +30,8 @@ export const rateOf = (perMinute: number): Rate => ({
 
 export class RateLimiter {
   readonly #buckets = new TokenBuckets(LIMITS.rateBuckets);
+  /** The recent PSBTs that have been charged. Their other inputs are free, because they pay nothing more. */
+  readonly counted = new WeakSet<Spend>();
 
   /**
    * Takes a token for one signing request, or one for each point of a decryption request.

@@ -1,7 +1,7 @@
 /**
  * Applies the options of a signing request to its key. The requester chooses the derivation path, and
  * for ECDSA the hash. Every host computes the derived key and the digest from them itself, and never
- * accepts a tweak.
+ * accepts a tweak. A Merkle root comes only from a PSBT (psbt-request.ts).
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -61,8 +61,8 @@ export function prepareSigning(
   const { suite } = key;
   if (!optionsFitSuite({ suite, ...wireOptions(options) }))
     throw new BzzzError('BAD_MESSAGE', OPTIONS_MISMATCH);
-  const { hash, path } = options;
-  const derived = deriveKey(key, path);
+  const { hash, path, merkleRoot } = options;
+  const derived = deriveKey(key, path, merkleRoot);
   const ecdsa =
     hash && isEcdsaSuite(suite) ? prepareEcdsa(suite, hash, message, derived) : undefined;
   return { options, derived, ecdsa };

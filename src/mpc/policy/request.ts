@@ -18,6 +18,7 @@ import { wireOptions } from '../signing-options.ts';
 import type { KeyInfo, Origin, SigningOptions, SignProposal } from '../types.ts';
 import type { Clearance } from './authority.ts';
 import { withAccount } from './ecdsa-request.ts';
+import { type Spend, spendOf } from './psbt-request.ts';
 import { type PreparedSigning, prepareSigning } from './request-options.ts';
 
 /** The bytes that accompany a signing request. */
@@ -44,6 +45,8 @@ export interface SigningRequest<Key = KeyInfo> extends Content, PreparedSigning 
   readonly key: Key;
   /** Returns the parsed message. It parses on the first call and caches the result. */
   readonly parsed: () => ParsedMessage;
+  /** Set if the message is the sighash of an input of the PSBT in `shown`. */
+  readonly spend?: Spend | undefined;
   /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
   /** Equal on all hosts for the same key, purpose, message and options. */
@@ -80,6 +83,9 @@ export function hashRequest<Key extends DecodingKey>(
   checkPreimageSize(message, preimage);
   const messageHash = inMemory ? sha256(message) : message.sha256;
   const { keyId, purpose, suite } = key;
+  const spend = spendOf(key, message, preimage, options);
+  if (spend === undefined && options.merkleRoot !== undefined)
+    throw new BzzzError('BAD_MESSAGE', 'a request with a Merkle root must be an input of its PSBT');
   const prepared = prepareSigning(key, message, options);
   const { ecdsa, derived } = prepared;
   // Formats compare the keys in a message with the key that signs it.
@@ -91,7 +97,7 @@ export function hashRequest<Key extends DecodingKey>(
     messageHash,
     ...wireOptions(options),
   });
-  let cached: ParsedMessage | undefined;
+  let cached = spend?.parsed;
   const parse = (): ParsedMessage => {
     if (ecdsa?.hash === 'none') return describeDigest(ecdsa.digest);
     if (ecdsa?.hash === 'keccak256' && inMemory) {
@@ -109,7 +115,7 @@ export function hashRequest<Key extends DecodingKey>(
     cached ??= parse();
     return cached;
   };
-  return { key, message, shown: preimage, parsed, messageHash, ...prepared, requestId };
+  return { key, message, shown: preimage, spend, parsed, messageHash, ...prepared, requestId };
 }
 
 function checkPreimageSize(message: Message, preimage: Uint8Array | undefined): void {

@@ -14,6 +14,7 @@ import {
 import { formatPath } from '../../threshold/derivation/path.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import type { DecodingKey, SigningRequest } from '../policy/request.ts';
+import { bitcoinDetails } from './bitcoin.ts';
 import { contentRows, type Detail, row } from './detail.ts';
 import { personalMessageDetails, transactionDetails, typedDataDetails } from './ethereum.ts';
 import { jwsDetails } from './jws.ts';
@@ -38,6 +39,7 @@ const DECODERS: Readonly<Record<MessageFormat, Decoder>> = {
   'eth-message': personalMessageDetails,
   'eth-typed': typedDataDetails,
   'sol-tx': solanaDetails,
+  'btc-tx': (_, parsed) => bitcoinDetails(parsed),
   digest: () => [
     row('warning', 'the requester sent only a digest, which could stand for any message'),
   ],

@@ -62,10 +62,15 @@ export function extendedKey({ suite, keyId, groupKey }: Key, path: DerivationPat
 /**
  * Derives the key that signs at a path. For the empty path, that is the unchanged group key of any
  * suite. The chain code is empty if the suite has no derivation.
+ * @param merkleRoot see `SigningOptions`.
  * @throws the errors of `childOf`.
  */
-export function deriveKey(key: Key, path: DerivationPath): DerivedKey {
+export function deriveKey(key: Key, path: DerivationPath, merkleRoot?: Uint8Array): DerivedKey {
   const { suite, groupKey } = key;
+  if (merkleRoot !== undefined) {
+    assert(suite === 'secp256k1-tr', 'only a Taproot key can have a Merkle root');
+    return signingKeyOf(suite, extendedKey(key, path), PRIMITIVES, merkleRoot);
+  }
   if (path.length === 0) {
     const chainCode = isDerivationSuite(suite) ? extendedKey(key, []).chainCode : new Uint8Array();
     return { publicKey: groupKey, negate: false, tweak: 0n, chainCode };

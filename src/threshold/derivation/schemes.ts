@@ -135,16 +135,18 @@ const TAP_TWEAK = sha256(utf8ToBytes('TapTweak'));
 
 /**
  * Returns the key that signs for a descendant of the root. For Taproot, the descendant is the
- * internal key of an output without scripts (BIP 86).
+ * internal key of an output, which by default has no scripts (BIP 86).
+ * @param merkleRoot that of the output's script tree (BIP 341).
  * @throws the errors of `childOf`.
  */
 export function signingKeyOf(
   suite: DerivationSuiteName,
   descendant: ExtendedKey,
   primitives: Primitives,
+  merkleRoot: Uint8Array = new Uint8Array(),
 ): DerivedKey {
   if (suite !== 'secp256k1-tr') return descendant;
   const internalKey = descendant.publicKey.slice(1);
-  const scalar = sha256(concatBytes(TAP_TWEAK, TAP_TWEAK, internalKey));
+  const scalar = sha256(concatBytes(TAP_TWEAK, TAP_TWEAK, internalKey, merkleRoot));
   return { ...addSecp256k1(withEvenY(descendant), scalar, primitives), internalKey };
 }

@@ -71,12 +71,6 @@ function tapTweak(commitments: readonly KoblitzPoint[]): readonly KoblitzPoint[]
   return side.map((point, k) => (k === 0 ? point.add(shift) : point));
 }
 
-/**
- * Returns the pay-to-Taproot script for an output key (BIP 341): OP_1 followed by the 32-byte key.
- */
-export const taprootScript = (outputKey: Uint8Array): Uint8Array =>
-  new Uint8Array(Buffer.concat([Uint8Array.of(0x51, 0x20), outputKey]));
-
 function publicKeyBytes(groupKey: Uint8Array): Uint8Array {
   if (groupKey.length !== 33)
     throw new BzzzError(

@@ -811,6 +811,16 @@ export const payloads: Record<string, Samples> = {
       items: [{ messageHash: bytes(32, 1) }, { messageHash: bytes(32, 2), frost: { path: [7] } }],
       detailsHash: bytes(32, 3),
     }),
+    'sign, Taproot with Merkle roots': proposal({
+      ...signingFields,
+      suite: 'secp256k1-tr',
+      v: 2,
+      items: [
+        { messageHash: bytes(32, 1), taproot: { path: [], merkleRoot: bytes(0) } },
+        { messageHash: bytes(32, 2), taproot: { path: [7], merkleRoot: bytes(32, 4) } },
+      ],
+      detailsHash: bytes(32, 3),
+    }),
     reshare: proposal(refresh),
     repair: proposal({
       ...request,

@@ -31,6 +31,7 @@ function setUp() {
     clock,
     nextTurn,
     isAlone: ({ share }) => share !== undefined,
+    mayJoin: () => true,
     patienceMs: () => PATIENCE_MS,
     async open(group, end) {
       const failure = failures.shift();

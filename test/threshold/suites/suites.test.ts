@@ -13,12 +13,12 @@ import { schnorr, secp256k1, secp256k1_hasher } from '@noble/curves/secp256k1.js
 import { afterAll, describe, expect, it } from 'vitest';
 import { equalBytes, fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
+import { taprootScript } from '../../../src/formats/bitcoin-address.ts';
 import { publicPem, sshPublicKey } from '../../../src/mpc/keys/public-formats.ts';
 import { memoiseDecoding } from '../../../src/threshold/groups/memo.ts';
 import { reveal, Secret } from '../../../src/threshold/secret.ts';
 import { FROST_SUITES, type FrostSuiteName } from '../../../src/threshold/suite-names.ts';
 import { frostSuiteOf } from '../../../src/threshold/suites/index.ts';
-import { taprootScript } from '../../../src/threshold/suites/secp256k1-tr.ts';
 import type { DkgRound1, FrostSuite, NonceCommitment } from '../../../src/threshold/types.ts';
 import { lacks } from '../../support/programs.ts';
 import { makeKey, range, sign, systemRandom } from '../keys.ts';

@@ -16,6 +16,7 @@ const EXAMPLE = 'write a rule such as ssh-cert:principal=deploy,max=8h';
 const FORMAT_EXAMPLES: ReadonlyMap<string, string> = new Map([
   ['eth-tx', 'write a rule such as eth-tx:chain=1,value=0.5ether,fee=0.01ether'],
   ['sol-tx', 'write a rule such as sol-tx:value=0.5sol,fee=0.001sol,path=m/0/*'],
+  ['btc-tx', 'write a rule such as btc-tx:value=0.01btc,fee=0.0005btc,path=m/0/*'],
   ['raw', 'write a rule such as raw:path=m/0/*'],
   ['jws', 'write a rule such as jws:iss=lab,aud=wiki,max=1h,claim=none'],
   ['x509', "write a rule such as 'x509:dns=*.lab,wildcard=no,max=90d,purpose=server'"],
@@ -26,6 +27,7 @@ const ALIAS_HINTS: ReadonlyMap<string, string> = new Map([
   ['git', 'use ssh-sig:namespace=git for git commits and tags'],
   ['eth', 'use eth-tx, eth-message or eth-typed'],
   ['solana', 'use sol-tx for Solana transactions'],
+  ['bitcoin', 'use btc-tx for Bitcoin transactions'],
   ['digest', 'a digest could stand for any message; to sign digests, use a key without rules'],
   ['jwt', 'use jws for JSON Web Tokens'],
   ['gpg', 'use openpgp for GnuPG'],

@@ -17,6 +17,9 @@ import { COMMON_LIMITS, covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts
  */
 const SIGN_CHECKSUM = 'sign the output of `sha256sum < FILE` instead';
 
+/** Advice for a bare sighash. */
+const SEND_PSBT = 'send the whole PSBT, with signer.signPsbt(psbt) instead of signInputAsync';
+
 /**
  * Returns the formats for which a lenient verifier could mistake the message. An ordinary Solana
  * transaction can resemble one by chance, and its payer cannot change that. It counts only if the key is
@@ -143,7 +146,8 @@ export function whyNotAllowed(
       lookalikes.length > 1
         ? `a lenient verifier could accept the message as ${lookalikes.join(' and ')}`
         : `as ${meant}, the message is malformed or unsupported`;
-    const note = meant === undefined ? '' : `; ${reason}`;
+    const isSighash = parsed.form === 'raw' && rules.some(({ form }) => form === 'btc-tx');
+    const note = isSighash ? `; ${SEND_PSBT}` : meant === undefined ? '' : `; ${reason}`;
     return `the signing rules do not allow format ${parsed.form} (allowed: ${formats})${note}`;
   }
   const forbidden = whyForbidden(parsed, rules, userId, signer);

@@ -6,12 +6,13 @@
  */
 import { z } from 'zod';
 import type { PeerId } from '../../../base/brands.ts';
-import { equalBytes, sha256 } from '../../../base/bytes.ts';
+import { equalBytes, sha256, toHex } from '../../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../../base/codec.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Logger } from '../../../base/ports.ts';
 import { CLAIM_BYTES } from '../../policy/authority.ts';
+import { preimageHash } from '../../policy/preimage.ts';
 import { metaSchema } from '../../proposal.ts';
 import { evidenceSchema } from '../../runtime/users.ts';
 import { DETAILS_BYTES, type ProposeBody } from '../../runtime/wire.ts';
@@ -54,14 +55,15 @@ export function writeItems(
         ...(meta !== undefined && { meta }),
         ...(operationId && { operationId }),
         ...(evidence && { evidence: statements.indexOf(evidence) }),
-        ...(shown && { shownHash: sha256(shown) }),
+        ...(shown && { shownHash: preimageHash(shown) }),
         ...(claim && { claim }),
       }),
     ),
     evidence: statements,
   });
   const messages = items.flatMap(({ message }) => (message === null ? [] : [message]));
-  const preimages = items.map(({ shown }) => shown ?? null);
+  const shared = items.map(({ shown }) => shown ?? null);
+  const preimages = shared.map((shown, i) => (shared.indexOf(shown) === i ? shown : null));
   return {
     details,
     ...(messages.length > 0 && { messages }),
@@ -87,10 +89,14 @@ export function receiveItems(
   if (details === undefined || !equalBytes(sha256(details), detailsHash)) throw altered();
   if ([messages, preimages].some((list) => list && list.length > items.length)) throw altered();
   const read = decode('signing request', detailsSchema, details, DETAILS_BYTES);
+  const known = new Map<string, Uint8Array>();
   return items.map((proposed, position) => {
     const item = read.items[position];
-    const shown = preimages?.[position] ?? undefined;
-    if (item === undefined || !isHashOf(shown, item.shownHash)) throw altered();
+    const hash = item?.shownHash && toHex(item.shownHash);
+    const sent = preimages?.[position];
+    if (sent) known.set(toHex(preimageHash(sent)), sent);
+    const shown = hash === undefined ? undefined : known.get(hash);
+    if (item === undefined || !isHashOf(sent ?? shown, item.shownHash)) throw altered();
     const { by, remainingMs, meta, operationId, claim } = item;
     const origin = { by, remainingMs, ...(claim && { claimHash: sha256(claim) }) };
     return {
@@ -108,7 +114,7 @@ export function receiveItems(
 
 /** True if both are missing, or if they match. */
 export const isHashOf = (bytes: Uint8Array | undefined, hash: Uint8Array | undefined): boolean =>
-  bytes && hash ? equalBytes(sha256(bytes), hash) : bytes === hash;
+  bytes && hash ? equalBytes(preimageHash(bytes), hash) : bytes === hash;
 
 /** Returns what the record of a session says about its items. */
 export function recordedOf(

@@ -31,7 +31,7 @@ import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { approvalTimeoutMs } from '../../runtime/users.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import { optionFields, wireOptions } from '../../signing-options.ts';
-import type { KeyInfo, Origin, SignProposal } from '../../types.ts';
+import type { KeyInfo, Origin, SigningOptions, SignProposal } from '../../types.ts';
 import { withClearance } from './clearance.ts';
 import type { SignContext } from './context.ts';
 import { writeItems } from './details.ts';
@@ -81,7 +81,8 @@ export function checkSignRequest(
     requestedBy = DEFAULT_CALLER,
     operationId,
     timeoutMs: requestedMs,
-  }: SignRequest,
+    options: given,
+  }: SignRequest & { readonly options?: SigningOptions },
   key: KeyInfo,
   context: SignContext,
   clearance?: Clearance,
@@ -89,7 +90,7 @@ export function checkSignRequest(
   const { clusterId, options, deps } = context;
   const timeoutMs = timeoutOf(requestedMs ?? approvalTimeoutMs(key), options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
-  const chosen = parseOptions(key, { hash, path });
+  const chosen = given ?? parseOptions(key, { hash, path });
   const hashed = withClearance(
     hashRequest(key, { message, shown, options: chosen }, clusterId),
     clearance,

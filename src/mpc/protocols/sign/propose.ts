@@ -8,7 +8,7 @@ import type { KeyShare } from '../../../threshold/types.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import { readReturnedShare } from '../../keys/returned-share.ts';
 import { checkCommon } from '../../policy/policy.ts';
-import { checkProgram } from '../../policy/policy-program.ts';
+import { checkProgram, programScope } from '../../policy/policy-program.ts';
 import { contentBytes } from '../../runtime/wire.ts';
 import { claimOf } from '../../sessions/origin.ts';
 import type { SignContext } from './context.ts';
@@ -40,12 +40,14 @@ export function groupingOf(
     nextTurn: deps.nextTurn,
     // A download, a delegate's share and a CA's clearance each serve one request. The policy program
     // is told the session's id, and must decide before any message is sent.
-    isAlone: ({ key, message, share, clearance }) =>
+    isAlone: ({ key, message, share, clearance, spend }) =>
       !(message instanceof Uint8Array) ||
       share !== undefined ||
       clearance !== undefined ||
-      deps.policyProgram !== undefined ||
+      (deps.policyProgram !== undefined && spend === undefined) ||
       !takesLists(key, deps),
+    mayJoin: (first, other) =>
+      deps.policyProgram === undefined || programScope(first) === programScope(other),
     patienceMs(key) {
       const workMs = latency.recentMedianMs(key.keyId) - expectedRoundTripMs(context, key, self);
       return Math.min(PATIENCE_MS[1], Math.max(PATIENCE_MS[0], PATIENCE_FACTOR * workMs));

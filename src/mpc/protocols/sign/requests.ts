@@ -64,6 +64,8 @@ export class SignRequests {
   readonly #requested = new Map<string, SharedRequest>();
   readonly queue: RequestQueue<RunningItem>;
   readonly #rates: RateQueue;
+  /** The inputs of a client's PSBT count once toward the rate limit, unless they are retried. */
+  readonly #psbtTurns = new WeakMap<Uint8Array, Promise<void>>();
   /** The results of one write to the outbox share a timer. */
   readonly #writes = new WeakMap<Promise<void>, Promise<void>>();
 
@@ -240,7 +242,9 @@ export class SignRequests {
     // request must survive a holder's outage.
     if (tag.bytes === undefined) await this.#requireHolders(request, signal);
     if (key.limits?.perMinute !== undefined) {
-      await this.#rates.enter(key, { requestedBy, deadline, signal });
+      const enter = (): Promise<void> => this.#rates.enter(key, { requestedBy, deadline, signal });
+      const psbt = request.spend && tag.bytes === undefined ? request.shown : undefined;
+      await (psbt ? this.#psbtTurns.getOrInsertComputed(psbt, enter) : enter());
       throwIfAborted(signal);
       // The key may have been stopped meanwhile.
       checkMaySign(this.#context.deps.keyring.get(key.keyId), this.#context);

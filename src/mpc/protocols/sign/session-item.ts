@@ -57,6 +57,9 @@ export function auditItem(
   });
 }
 
+/** Only the first entry for a PSBT lists its outputs. The inputs in one session share these bytes. */
+const listedPsbts = new WeakSet<Uint8Array>();
+
 export class SessionItem {
   readonly signed: SignedProposal<SignProposal>;
   readonly position: number;
@@ -206,7 +209,11 @@ export class SessionItem {
 
   #auditContribution(): void {
     this.#contribution = 'audited';
-    this.#context.deps.emit('audit.contributed', this.#audited());
+    const { spend, shown, parsed } = this.content;
+    const isListed = spend && shown && listedPsbts.has(shown);
+    if (spend && shown) listedPsbts.add(shown);
+    const brief = isListed && { what: { ...parsed(), fields: { txid: parsed().fields.txid } } };
+    this.#context.deps.emit('audit.contributed', { ...this.#audited(), ...brief });
   }
 
   #audited(): Readonly<Record<string, unknown>> {

@@ -53,14 +53,14 @@ export function examineSignature(
   if (message !== undefined) requireMessage(messageHash, message);
   const { suite } = key;
   const options = optionsOf(request);
-  const { hash, path } = options;
+  const { hash, path, merkleRoot } = options;
   // A BIP 340 public key omits the prefix of its even point.
   const groupKey = Buffer.from(
     suite === 'secp256k1-tr' ? `02${key.publicKey}` : key.publicKey,
     'hex',
   );
   const fits = optionsFitSuite({ ...request, suite });
-  const derived = fits ? deriveKey({ ...key, groupKey }, path).publicKey : groupKey;
+  const derived = fits ? deriveKey({ ...key, groupKey }, path, merkleRoot).publicKey : groupKey;
   const fields = {
     signature: toHex(signature),
     suite,
