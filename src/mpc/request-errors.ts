@@ -167,7 +167,7 @@ export function refusalHint(rule: unknown, key = 'NAME'): { readonly hint?: stri
 }
 
 /** The rules for signing and decrypting whose errors bring their own hints. */
-const OTHER_RULES: readonly unknown[] = ['total', 'approvals', 'purpose', 'unconverted'];
+const OTHER_RULES: readonly unknown[] = ['approvals', 'purpose', 'unconverted'];
 
 /** @param rule comes from another host and may be any value. */
 export const isKnownRule = (rule: unknown): rule is string =>

@@ -105,6 +105,20 @@ it('a sender that cannot deliver warns, and the next host sends too', async () =
   expect(await isWarned()).toBe(false);
 });
 
+it('refused requests are counted, and reported without their messages', async () => {
+  const node = cluster.node(1);
+  const key = { name: 'logins', suite: 'ed25519', threshold: 2, parties: 3, allow: ['ssh'] };
+  await node.post('/v1/keys', key);
+  const refused = await node.cli(['sign', 'logins', '--message', 'classified']);
+  expect(refused.stderr).toContain('classified');
+  const body = await awaitEvent('request.refused');
+  expect(body).toMatchObject({ sender: 'n2', refusals: [{ key: 'logins', rule: 'form' }] });
+  expect(JSON.stringify(body)).not.toContain('classified');
+  expect(await node.control(30_000).text('GET', '/metrics')).toContain(
+    'bzzz_refused_requests_total{key="logins",rule="form",role="requester"} 1\n',
+  );
+});
+
 it('notify test fails if the receiver refuses, and uses a changed format and proxy', async () => {
   const node = cluster.node(1);
   status = 404;

@@ -9,7 +9,7 @@ import type { AccessList } from '../../access/types.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { TOKEN_FUNCTIONS } from '../../formats/ethereum/token-call.ts';
 import { restricts } from '../../mpc/policy/formats/amount-limits.ts';
-import { ANY, valuesOf } from '../../mpc/policy/formats/limit.ts';
+import { ANY, approvalsOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { covers, limitOf } from '../../mpc/policy/formats/limits.ts';
 import { parseRule } from '../../mpc/policy/formats/rule-text.ts';
 import type { FormatRule, KeyInfo } from '../../mpc/types.ts';
@@ -49,10 +49,10 @@ const CHAINS: ReadonlyMap<string, { formats: readonly string[]; example: string 
 function openAssets(rule: FormatRule, format: string): readonly string[] {
   const values = (name: string): readonly string[] => valuesOf(rule, name);
   const has = (name: string): boolean => values(name).length > 0;
-  if (!covers(rule, format) || values('approvals').some((count) => Number(count) > 0)) return [];
+  if (!covers(rule, format) || approvalsOf(rule) > 0) return [];
   if (rule.form === 'raw' || values('program').includes(ANY)) return ['coins', 'tokens'];
   const movesTokens =
-    ['token', 'token-to', 'token-amount'].some(has) ||
+    ['token', 'token-to', 'token-amount', 'token-total'].some(has) ||
     values('call').some((selector) => TOKEN_FUNCTIONS.has(selector.toLowerCase())) ||
     (format === 'eth-typed' && !has('type'));
   const hasTokenRecipients = restricts(values('token-to'));
@@ -61,8 +61,8 @@ function openAssets(rule: FormatRule, format: string): readonly string[] {
     restricts(values('to')) ||
     (hasTokenRecipients && has('value') && values('value').every(isZero));
   return [
-    ...(format === 'eth-typed' || hasRecipients || has('total') ? [] : ['coins']),
-    ...(!movesTokens || hasTokenRecipients || has('token-total') ? [] : ['tokens']),
+    ...(format === 'eth-typed' || hasRecipients || restricts(values('total')) ? [] : ['coins']),
+    ...(!movesTokens || hasTokenRecipients || restricts(values('token-total')) ? [] : ['tokens']),
   ];
 }
 

@@ -39,6 +39,7 @@ describe('adding and editing users', () => {
     [{ allow: [['release', 'x509:dns=a']] }, 'never expire'],
     [{ allow: [['release', 'x509:dns=a,max=1d,acme=any']] }, 'would have no effect'],
     [{ may: ['keys:rel'], allow: [['release', 'raw']] }, 'needs the limit path'],
+    [{ allow: [['release', 'raw:approvals=1']] }, 'would allow nothing'],
     [{ may: ['revoke:release'] }, 'revoke:release would have no effect'],
     [{ may: ['decrypt:backups/db'] }, 'decrypt:backups/db would have no effect'],
     [{ may: ['write', 'write:a/'] }, 'write:a/ would have no effect'],
@@ -250,6 +251,16 @@ describe('limiting a user', () => {
     await ada.run(limit());
     await ada.run(editUser('shop', { remove: { allow: ['release'] } }));
     expect(ada.reviewed.at(-1)?.warnings.join()).toContain('so keys:rel allows everything');
+  });
+
+  it('refuses a smaller total beside the old one, because they would add up', async () => {
+    const { ada } = await withShop('sign:release');
+    await ada.run(limit('sol-tx:total=10sol/24h'));
+    const allow = [['release', 'sol-tx:total=1sol/24h']] as const;
+    await expect(ada.run(editUser('shop', { add: { allow } }))).rejects.toThrow(
+      'adds to the total',
+    );
+    await ada.run(editUser('shop', { add: { allow }, remove: { allow: ['release'] } }));
   });
 
   it('needs holders that know the rule', async () => {

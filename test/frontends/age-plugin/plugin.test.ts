@@ -87,6 +87,7 @@ it.each([
   ['TIMEOUT', {}, false],
   ['BAD_REQUEST', {}, false],
   ['REFUSED_BY_POLICY', { rule: 'stopped' }, true],
+  ['REFUSED_BY_POLICY', { rule: 'no-program' }, true],
   ['REFUSED_BY_POLICY', { rule: 'requester' }, true],
   ['NOT_FOUND', {}, true],
   ['UNAUTHORISED', {}, true],

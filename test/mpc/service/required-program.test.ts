@@ -1,4 +1,5 @@
 /** Keys that require a policy program, the counts of refusals, and holders of the previous release. */
+import { hexToBytes, parseEther, serializeTransaction } from 'viem';
 import { expect, it, onTestFinished } from 'vitest';
 import type { PolicyHook } from '../../../src/mpc/policy/policy-program.ts';
 import { type ClusterOptions, forever, type TestNode, until } from './cluster.ts';
@@ -88,4 +89,17 @@ it('gives no spending rule or requirement to a host of the previous release', as
   await expect(other).rejects.toMatchObject(tooOld);
   await a.party.changeRules({ key, limits: { perMinute: 9 } }, forever());
   expect(entryAt(a).key.limits).toEqual({ perMinute: 9 });
+});
+
+it('counts a payment above a total under that rule', async () => {
+  const { a } = await start({
+    suite: 'ecdsa-secp256k1',
+    allow: ['eth-tx:chain=1,total=1ether/1h'],
+  });
+  const to = `0x${'ab'.repeat(20)}` as const;
+  const payment = { chainId: 1, to, value: parseEther('2'), gas: 1n, maxFeePerGas: 1n };
+  const message = hexToBytes(serializeTransaction(payment));
+  const signed = a.party.sign({ key, message, hash: 'keccak256', fresh: false }, forever());
+  await expect(signed).rejects.toEqual(refusedBy('total'));
+  expect(countsOf(a)).toEqual(['release total requester 1']);
 });

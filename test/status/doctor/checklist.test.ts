@@ -5,6 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { User } from '../../../src/access/types.ts';
+import type { KeyId } from '../../../src/base/brands.ts';
+import { newRules } from '../../../src/mpc/policy/formats/new-rules.ts';
+import { parseRule } from '../../../src/mpc/policy/formats/rule-text.ts';
 import type { HostGap } from '../../../src/net/diagnostics/types.ts';
 import { hostGaps } from '../../../src/node/host-gaps.ts';
 import {
@@ -14,6 +17,7 @@ import {
   missingProgramWarnings,
 } from '../../../src/status/doctor/checklist.ts';
 import { notesOf } from '../../../src/status/doctor/notes.ts';
+import { unlimitedKeys } from '../../../src/status/doctor/unlimited-keys.ts';
 import { admin, firstList, user } from '../../access/support.ts';
 import { running } from './facts.ts';
 
@@ -193,6 +197,83 @@ describe('policy programs', () => {
     expect(findings({ ...required, ...without('cellar', 'shed') })).toEqual([
       'key pay is unusable, because the required policy program is not set on cellar, shed',
     ]);
+  });
+});
+
+describe('a wallet key without limits', () => {
+  type Wallet = Parameters<typeof unlimitedKeys>[0][number];
+  const ID = 'a1'.repeat(32) as KeyId;
+  const owner = { prefix: 'w-', user: 'shop', request: '' };
+  const BASE: Wallet = {
+    name: 'w-1',
+    keyId: ID,
+    suite: 'ecdsa-secp256k1',
+    guard: { approvals: 0 },
+  };
+  const OWNED = { ...BASE, owner };
+  const SOLANA = { ...OWNED, suite: 'ed25519' } as const;
+  const [ADDRESS, MINT] = [`0x${'11'.repeat(20)}`, 'EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v'];
+  const ruled = (wallet: Wallet, ...rules: string[]): Wallet => ({
+    ...wallet,
+    allow: rules.map((rule) => parseRule(rule)),
+  });
+  const find = (keys: readonly Wallet[], shop: Partial<User> = {}) => {
+    const users = [admin('ada'), user('shop', { may: ['keys:w-'], ...shop })];
+    return unlimitedKeys(keys, { ...listOf(admin('ada')), users, keys: [['w-1', ID]] }, 1_000);
+  };
+  const TOKENS = `eth-tx:to=${ADDRESS},call=0xa9059cbb,token-amount=5`;
+  const SPL = `sol-tx:value=0,token=${MINT}`;
+
+  it.each<[string, boolean, Wallet, Partial<User>?]>([
+    ['no rules', true, OWNED],
+    ['a limit on each payment', true, ruled(OWNED, 'eth-tx:value=1ether')],
+    ['a total', false, ruled(OWNED, 'eth-tx:total=1ether/24h')],
+    ['total=any', true, ruled(OWNED, 'eth-tx:total=any')],
+    ['a total in one of two rules', true, ruled(OWNED, 'eth-tx:total=1ether/24h', 'eth-tx')],
+    ['approvals in its rule', false, ruled(OWNED, 'eth-tx:approvals=1')],
+    ['approvals for every request', false, { ...OWNED, guard: { approvals: 1 } }],
+    ['a required program', false, { ...OWNED, limits: { policyProgram: true } }],
+    ['listed recipients', false, ruled(OWNED, `eth-tx:to=${ADDRESS}`)],
+    ['a listed token contract', true, ruled(OWNED, `${TOKENS},total=1ether/24h`)],
+    ['listed token recipients', false, ruled(OWNED, `${TOKENS},token-to=${ADDRESS}`)],
+    ['a token total', false, ruled(OWNED, `${TOKENS},token-total=9/24h`)],
+    ['only messages', false, ruled(OWNED, 'eth-message')],
+    ['any typed data', true, ruled(OWNED, 'eth-typed')],
+    ["the user's total", false, OWNED, { allow: [['w-1', 'eth-tx:total=1ether/24h']] }],
+    ["the user's limit on each payment", true, OWNED, { allow: [['w-1', 'eth-tx:value=1ether']] }],
+    ['an expired user', false, OWNED, { expires: 1 }],
+    ['no user', false, BASE],
+    ['a user with sign:KEY', true, BASE, { may: ['sign:w-1'] }],
+    ['no guard', true, { name: 'w-1', keyId: ID, suite: 'secp256k1-tr' }],
+    ['an owned Ed25519 key', true, SOLANA],
+    ['an ordinary Ed25519 key', false, { ...BASE, suite: 'ed25519' }, { may: ['sign:w-1'] }],
+    ['an SSH rule', false, ruled(SOLANA, 'ssh')],
+    ['raw messages of the key itself', false, ruled(SOLANA, 'raw')],
+    ['raw messages of accounts', true, ruled(SOLANA, 'raw:path=m/0/*')],
+    ['to=any', true, ruled(SOLANA, 'sol-tx:to=any')],
+    ['a token total, but none for fees', true, ruled(SOLANA, `${SPL},token-total=9/24h`)],
+    ['only tokens to listed recipients', false, ruled(SOLANA, `${SPL},token-to=${MINT}`)],
+    ['another suite', false, { ...OWNED, suite: 'ecdsa-p256' }],
+  ])('with %s: %s', (_name, isReported, wallet, shop) => {
+    expect(find([wallet], shop)).toHaveLength(Number(isReported));
+  });
+
+  it.each(['ecdsa-secp256k1', 'secp256k1-tr', 'ed25519'] as const)(
+    'is limited by the suggested rule for %s',
+    (suite) => {
+      const examples = find([{ ...OWNED, suite }]).map(({ example }) => example);
+      expect(find([{ ...OWNED, suite, allow: newRules(examples, suite) }])).toEqual([]);
+    },
+  );
+
+  it('makes one short note for 10,000 keys, which can be ignored', () => {
+    const keys = Array.from({ length: 10_000 }, (_, i) => ({ ...OWNED, name: `w-${i}` }));
+    const facts = { ...SAFE, unlimitedKeys: find(keys) };
+    const [line = '', ...others] = lines(facts);
+    expect([others, line.length < 600]).toEqual([[], true]);
+    expect(line).toMatch(/10000 keys .* by user shop .*user edit shop --allow 'w-0=eth-tx:/);
+    const { node } = running({ checklistNotes: checklistNotes(facts) });
+    expect(notesOf(node!, ['key-unlimited', 'snapshots-on-site'])).toEqual([]);
   });
 });
 

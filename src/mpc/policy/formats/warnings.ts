@@ -66,6 +66,23 @@ function overriddenRule(rule: FormatRule, rules: readonly FormatRule[]): readonl
   return [`has no effect, because rule ${text} allows more; remove rule ${text}`];
 }
 
+/** Detects rules that differ only in their totals. They add up, although one reads like a tighter limit. */
+function addedTotals(rule: FormatRule, rules: readonly FormatRule[]): readonly string[] {
+  const isTotal = (name: string): boolean => limitOf(rule.form, name)?.measure !== undefined;
+  const totalsOf = ({ limits }: FormatRule) => limits.filter(([name]) => isTotal(name));
+  const restOf = ({ form, limits }: FormatRule): string =>
+    ruleText({ form, limits: limits.filter(([name]) => !isTotal(name)).toSorted() });
+  if (totalsOf(rule).length === 0) return [];
+  const twin = rules.find(
+    (other) =>
+      ruleText(other) !== ruleText(rule) &&
+      totalsOf(other).length > 0 &&
+      restOf(other) === restOf(rule),
+  );
+  if (twin === undefined) return [];
+  return [`adds to the totals of rule ${ruleText(twin)}; remove that rule, or merge the two`];
+}
+
 /** Detects alternating limits, as in `user=a,host=A,user=b,host=B`, which read like pairs. */
 function apparentPairs(rule: FormatRule): readonly string[] {
   const repeated = repeatedLimits(rule);
@@ -101,6 +118,7 @@ export const ruleFaults = (rule: FormatRule, rules: readonly FormatRule[]): read
   ...overriddenValues(rule),
   ...contradictedAnyName(rule),
   ...overriddenRule(rule, rules),
+  ...addedTotals(rule, rules),
   ...apparentPairs(rule),
 ];
 
