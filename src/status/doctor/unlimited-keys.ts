@@ -34,7 +34,7 @@ const CHAINS: ReadonlyMap<string, { formats: readonly string[]; example: string 
   [
     'ecdsa-secp256k1',
     {
-      formats: ['eth-tx', 'eth-typed', 'btc-tx', 'raw'],
+      formats: ['eth-tx', 'eth-typed', 'raw'],
       example: 'eth-tx:chain=1,fee=0.01ether,total=1ether/24h,path=any',
     },
   ],
