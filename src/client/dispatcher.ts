@@ -480,8 +480,9 @@ export class Dispatcher {
     return { error: this.#errorOf(errors), allRefused: allRefused() };
   }
 
-  #mustWait(call: Dispatched, { details }: BzzzError): boolean {
-    return details.needsApproval === true && !this.#waiting.has(call);
+  /** A call that sends its own request also decides for itself whether to wait. */
+  #mustWait(call: AnyCall<unknown>, { details }: BzzzError): boolean {
+    return details.needsApproval === true && !('attempt' in call) && !this.#waiting.has(call);
   }
 
   #leavesToOthers({ kind, method, path }: Dispatched, error: BzzzError): boolean {

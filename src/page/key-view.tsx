@@ -8,7 +8,7 @@ import { useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
-import { CA_NAMES, keyTypeText } from '../mpc/keys/key-labels.ts';
+import { CA_NAMES, keyTypeText, ruleApprovals } from '../mpc/keys/key-labels.ts';
 import { PROTECTION_TEXTS, shareText } from '../mpc/redundancy/health-labels.ts';
 import { guardText } from '../mpc/review/guard.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
@@ -141,9 +141,18 @@ function PublicKey(props: {
   );
 }
 
+function approvalText({ policy, guard, allow }: Key): string {
+  if (policy === 'approve') return 'By hosts, so the key must be converted before it can be used';
+  if (guard === undefined) return 'Not required';
+  if (guard.approvals > 0) return 'Required for each request';
+  return ruleApprovals(allow) > 0
+    ? 'Required by some rules'
+    : "Only if the user's rules require it";
+}
+
 function Rules({ of: key }: { readonly of: Key }): JSX.Element {
   const { nameOf } = useCluster();
-  const { policy, allow, limits, requesters, suite } = key;
+  const { allow, limits, requesters, suite } = key;
   const warnings = [...(key.guardWarnings ?? []), ...(key.ruleWarnings ?? [])];
   const rules = allow?.map((rule) => (
     <code key={rule} class="rule">
@@ -159,12 +168,7 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
       <Properties
         of={{
           Guard: key.guard && <div class="sentence">{guardText(key.guard)}</div>,
-          Approval:
-            policy === 'approve'
-              ? 'By hosts, so the key must be converted before it can be used'
-              : key.guard?.approvals
-                ? 'Required for each request'
-                : 'Not required',
+          Approval: approvalText(key),
           Requesters: hosts.length > 0 ? hosts : 'None',
           Clients: limits.namedTokens ? 'Only named tokens' : undefined,
           'May sign':

@@ -49,6 +49,9 @@ const keyRow = z.strictObject({
   suite: z.string(),
   policy: z.string().optional().meta({ description: '`approve` if the key must be converted' }),
   guard: z.strictObject({ approvals: count }).optional(),
+  ruleApprovals: count.optional().meta({
+    description: "The most approvals that one of the key's rules asks for. Absent if none does.",
+  }),
   ca: z.enum(['x509', 'ssh']).optional().meta({ description: 'Set for a managed CA' }),
   formats: z.array(z.string()).optional().meta({
     description: "Message formats that the key's rules allow. Absent if the key has no rules.",

@@ -48,6 +48,13 @@ it('the list shows rules, guards and CAs after the columns that scripts read', (
   expect(keysText([{ ...KEY, name: 'ca' }], ALL, false)).toContain(` ${KEY.publicKey}  signs`);
 });
 
+it('the list shows that a rule asks for approvals', () => {
+  const allow = ['jws:aud=wiki', 'jws:aud=bank,approvals=2'];
+  expect(keysText([{ ...KEY, allow, guard: { approvals: 0 } }], ALL, false)).toContain(
+    'with 0 to 2 approvals, depending on the message',
+  );
+});
+
 it('the list marks a key for named tokens as unconverted, unless it has a guard', () => {
   const named: KeyView = { ...KEY, limits: { ...KEY.limits, namedTokens: true } };
   expect(keysText([named], ALL, false)).toContain('but only after its conversion');

@@ -19,6 +19,7 @@ import { formatLoginFile } from '../../src/client/node/login-file.ts';
 import { connect } from '../../src/daemon/connector.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { user } from '../access/support.ts';
+import { addressOf, compile, filled, pay } from '../formats/solana-requests.ts';
 import { lacksBrowser, startBrowser } from '../support/browser.ts';
 import { bzzzPath, Cluster, run, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
@@ -31,6 +32,7 @@ const KEYS = [
   { name: 'wallet', suite: 'ecdsa-secp256k1', guard: { approvals: 1 } },
   { name: 'secrets', suite: 'tdh2', guard: { approvals: 1 } },
   { name: 'backups', suite: 'x25519', guard: { approvals: 1 } },
+  { name: 'till', suite: 'ed25519', guard: { approvals: 0 } },
   { name: 'guarded', suite: 'ed25519', guard: { approvals: 0 } },
 ];
 
@@ -135,7 +137,13 @@ beforeAll(async () => {
   users = await Users.init(cluster, {
     ...Object.fromEntries(APPROVERS.map((name) => [name, { may }])),
     p0: { may, credentials: [...user('p0').credentials, ...user('p0-spare').credentials] },
-    dev: { may: [...uses, 'approve:team'] },
+    dev: {
+      may: [...uses.filter((one) => one !== 'sign:till'), 'approve:team'],
+      allow: [
+        ['till', 'sol-tx:value=1sol,fee=0.001sol'],
+        ['till', 'sol-tx:value=10sol,fee=0.001sol,approvals=1'],
+      ],
+    },
   });
   const spare = formatLoginFile(sha256('user p0-spare'), parseLink(users.link));
   writeFileSync(users.get('p0-spare').file, spare, { mode: 0o600 });
@@ -218,6 +226,65 @@ it("one key's waiting requests block no other key, and no approver", async () =>
   const decrypting = library.decrypt('secrets', await library.encrypt('secrets', 'plain'));
   await approve('p0', 'secrets');
   await decrypting;
+});
+
+describe('a rule with approvals', () => {
+  const SOL = 10n ** 9n;
+  const SHOP = filled(2);
+  /** Each payment has another amount. */
+  let count = 0n;
+  const payment = (sol: bigint): Uint8Array => {
+    const payer = addressOf(publicKeyOf('till'));
+    return compile([pay(SHOP, sol * SOL + ++count, payer)], { payer });
+  };
+  const small = () => library.sign('till', payment(0n));
+
+  it('lets small payments pass in batches while large ones wait', async () => {
+    await flood('till', () => payment(5n));
+    const signed = await Promise.all(Array.from({ length: 100 }, small));
+    expect(signed.filter(({ decisions }) => decisions !== undefined)).toEqual([]);
+    expect(new Set(signed.map(({ sessionId }) => sessionId)).size).toBeLessThan(50);
+  });
+
+  it('holds only the large payment of a batch', async () => {
+    const large = library.sign('till', payment(5n));
+    await Promise.all([small(), small()]);
+    expect((await approve('p0')).details).toContainEqual(
+      expect.objectContaining({ values: [expect.stringMatching(`^5\\.\\d+ SOL to ${SHOP}`)] }),
+    );
+    expect(await large).toMatchObject({ decisions: [{ by: 'login p0' }] });
+  });
+
+  it('makes the command wait as long as for a key with approvals', async () => {
+    const command = (sol: bigint) => `bzzz sign till --hex ${payment(sol).toHex()}`;
+    await sh('dev', command(0n));
+    const signing = start('dev', `script -qec '${command(5n)}' /dev/null`);
+    const id = await signing.prints(ID);
+    // Only on a terminal does the command wait for longer than the daemon's default.
+    await signing.prints(/expires at \S+ \(in (?:59 ?m|1 ?h)/);
+    expect((await approve('p0')).view.id).toBe(id);
+    expect(await signing.ended).toMatchObject({ code: 0 });
+  });
+
+  it('holds a large payment that is sent through the agent', async () => {
+    const requests = [0n, 5n].map((sol) => ({
+      method: 'POST',
+      path: '/v1/sign',
+      body: { key: 'till', message: payment(sol).toHex() },
+    }));
+    writeFileSync(join(cluster.home, 'batch.json'), JSON.stringify({ requests }));
+    const curl = `curl -sN -H "Authorization: Bearer $BZZZ_API_TOKEN" --json @batch.json $BZZZ_API_URL/v1/batch`;
+    const batch = start('dev', `bzzz agent --api -- sh -c '${curl}'`);
+    await batch.prints(/"index":0,"status":200/);
+    await approve('p0');
+    await batch.prints(/"index":1,"status":200.*login p0/);
+    expect(await batch.ended).toMatchObject({ code: 0 });
+  });
+
+  it("is counted in the key's warnings", async () => {
+    const { guardWarnings } = await cluster.founder.get<KeyView>('/v1/keys/till');
+    expect(guardWarnings).toEqual([expect.stringContaining('one administrator alone')]);
+  });
 });
 
 it('follows the guide, with SSH keys and a prompt', async () => {

@@ -138,6 +138,7 @@ export interface NodeRoutes {
           suite: string;
           policy?: string;
           guard?: { approvals: number };
+          ruleApprovals?: number;
           ca?: 'x509' | 'ssh';
           formats?: string[];
           threshold: number;

@@ -76,7 +76,7 @@ const ORDER = [
 ] as const;
 
 /**
- * Returns, for each rule that allows logins, the values of its `limit` option (`host` or `user`).
+ * Returns, for each rule that allows logins, the values of a limit such as `host` or `user`.
  */
 function loginLimits({ allow = ['ssh'] }: KeyView, limit: string): readonly string[][] {
   return allow
@@ -98,7 +98,9 @@ function classOf(key: KeyView, server: string | undefined): (typeof ORDER)[numbe
   if (usable.length === 0) return 'other-servers';
   if (needsConversion(key)) return 'impaired';
   if (key.status === 'lost' || key.status === 'stale' || key.restored === true) return 'impaired';
-  if (key.guard?.approvals) return 'needs-approval';
+  const approvals = loginLimits(key, 'approvals').filter((_, rule) => hosts[rule]?.length === 0);
+  if (key.guard?.approvals || approvals.every(([count]) => Number(count) > 0))
+    return 'needs-approval';
   return usable.some((names) => names.length === 0) ? 'any-user' : 'some-users';
 }
 

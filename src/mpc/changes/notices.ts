@@ -5,7 +5,7 @@
  * @module
  */
 
-import { isExpired, mayUseKey } from '../../access/permissions.ts';
+import { isExpired, mayUseKey, signingRulesOf } from '../../access/permissions.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
@@ -15,6 +15,7 @@ import { historyUsage } from '../certificate/capacity.ts';
 import { firstLink } from '../certificate/history.ts';
 import { unverifiedHolders } from '../key-origin.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
+import { ruleApprovals } from '../keys/key-labels.ts';
 import { dkgPeers } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import type { KeyServices } from './services.ts';
@@ -75,15 +76,18 @@ export function unverifiedHoldersOf(
 function guardWarningsOf({ key }: KeyEntry, { deps }: NoticeServices): readonly string[] {
   const { name, keyId, guard } = key;
   const list = deps.access?.lists.current?.list;
-  if (!guard?.approvals || list === undefined) return [];
+  if (guard === undefined || list === undefined) return [];
+  const userRules = list.users.flatMap((user) => signingRulesOf(list, user, keyId));
+  const needed = Math.max(guard.approvals, ruleApprovals(key.allow), ruleApprovals(userRules));
+  if (needed === 0) return [];
   const { length } = list.users.filter(
     (user) =>
       !isExpired(user, deps.clock.wallMs()) && mayUseKey(list, user, { scope: 'approve', keyId }),
   );
-  const shortage = `key ${name} requires ${counted(guard.approvals, 'approval')}, but ${counted(length, 'user')} can approve; give more users the permission approve:${name}`;
+  const shortage = `key ${name} requires ${counted(needed, 'approval')}, but ${counted(length, 'user')} can approve; give more users the permission approve:${name}`;
   const quorum =
     'one administrator alone can add approvers; require two with `bzzz access quorum 2`';
-  return [...(length < guard.approvals ? [shortage] : []), ...(list.quorum === 1 ? [quorum] : [])];
+  return [...(length < needed ? [shortage] : []), ...(list.quorum === 1 ? [quorum] : [])];
 }
 
 /** The keys of a list that can have a warning. Cached, because the status is polled. */

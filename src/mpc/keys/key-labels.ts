@@ -38,6 +38,16 @@ export const formatsOf = (
     ),
   ];
 
+/** The most approvals that any of these rules asks for. Rules as text need not be valid. */
+export const ruleApprovals = (allow: readonly (FormatRule | string)[] = []): number =>
+  allow
+    .flatMap((rule) =>
+      typeof rule === 'string'
+        ? (rule.match(/(?<=[:,]\s*approvals\s*=\s*)\d+/g) ?? [])
+        : rule.limits.flatMap(([name, value]) => (name === 'approvals' ? value : [])),
+    )
+    .reduce((most, count) => Math.max(most, Number(count)), 0);
+
 export const CA_NAMES = { x509: 'X.509 CA', ssh: 'SSH CA' } as const;
 
 interface Rules {
@@ -48,8 +58,18 @@ interface Rules {
   /** The result of `needsConversion`, if the caller has all of the key's rules. */
   readonly isUnconverted?: boolean | undefined;
   readonly guard?: { readonly approvals: number } | undefined;
+  /** The result of {@link ruleApprovals}. */
+  readonly ruleApprovals?: number | undefined;
   /** The message formats that the rules name. Undefined if the key has no rules. */
   readonly formats?: readonly string[] | undefined;
+}
+
+/** Such as `with 2 approvals`. Undefined if neither the guard nor the key's rules ask for any. */
+function approvalsText({ guard, ruleApprovals = 0 }: Rules): string | undefined {
+  const always = guard?.approvals ?? 0;
+  if (ruleApprovals > always)
+    return `with ${always} to ${ruleApprovals} approvals, depending on the message`;
+  return always > 0 ? `with ${counted(always, 'approval')}` : undefined;
 }
 
 /** Such as `signs only SSH certificates, with approval`. */
@@ -60,9 +80,7 @@ export function rulesSummary(rules: Rules): string {
   );
   const signs = names === undefined ? 'any message' : `only ${joinNames(names)}`;
   const use = decrypts ? 'decrypts any ciphertext' : `signs ${signs}`;
-  const approval = guard?.approvals
-    ? `with ${counted(guard.approvals, 'approval')}`
-    : isUnconverted && 'but only after its conversion';
+  const approval = approvalsText(rules) ?? (isUnconverted && 'but only after its conversion');
   // The kind of a CA implies its first format.
   const uses = [ca && `is an ${CA_NAMES[ca]}`, !(ca && formats?.length === 1) && use];
   return [...uses, guard && 'only for users (guarded)', approval].filter(Boolean).join(', ');

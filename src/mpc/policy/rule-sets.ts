@@ -73,13 +73,6 @@ const isStateful = memoizeWeak((rules: readonly FormatRule[]): boolean =>
   rules.some((rule) => STATEFUL.test(ruleText(rule))),
 );
 
-/** The most approvals that any request under these rules can need. */
-export const mostApprovals = (
-  { guard }: Pick<KeyInfo, 'guard'>,
-  sets: readonly RuleSet[],
-): number =>
-  Math.max(guard?.approvals ?? 0, ...sets.flatMap(({ rules }) => rules.map(approvalsOf)));
-
 export function totalsOf(rule: FormatRule, user: string | undefined): readonly Total[] {
   const measureOf = (name: string): Measure | undefined => limitOf(rule.form, name)?.measure;
   const others = rule.limits.filter(([name]) => !measureOf(name)).map((limit) => limit.join('='));

@@ -87,6 +87,25 @@ it('warns if a removal leaves too few approvers, and removes even if no host lis
   expect(users()).toBe('ada,bob,max');
 });
 
+it.each([
+  ["the key's", ['raw:approvals=2'], [], ['leaves 1 approver;']],
+  [
+    "a user's",
+    undefined,
+    [['release', 'raw:approvals=2']],
+    ['leaves 0 approvers;', 'leaves 1 approver;'],
+  ],
+] as const)('warns if too few users can approve under %s rule', async (_, allow, own, texts) => {
+  const { ada, hosts } = lab();
+  for (const host of hosts) host.clusterKeys = [{ ...RELEASE, guard: { approvals: 0 }, allow }];
+  await ada.run(addUser(user('shop', { may: ['read'], allow: own })));
+  for (const name of ['cy', 'di']) await ada.run(addUser(user(name, { may: ['approve:release'] })));
+  await ada.run(removeUsers(['cy']));
+  expect(ada.reviewed.flatMap(({ warnings }) => warnings)).toEqual(
+    texts.map((text) => expect.stringContaining(text)),
+  );
+});
+
 it("warns that a user's certificates outlast a withdrawn permission or an earlier expiry", async () => {
   const { ada, hosts } = lab();
   for (const host of hosts) host.clusterKeys = [{ ...RELEASE, ca: {} }];

@@ -177,12 +177,13 @@ describe('the order of keys', () => {
     key('b-host', [`ssh-login:user=deploy,host=${server}`]),
     key('c-lost', ['ssh-login'], { status: 'lost' }),
     key('d-approve', ['ssh'], { guard: { approvals: 1 } }),
+    key('d-rule', ['ssh-login:approvals=1', 'ssh-sig'], { guard: { approvals: 0 } }),
     key('e-user', ['ssh-login:user=deploy', `ssh-login:host=${sshFingerprint(blob())}`]),
     key('f-any', ['ssh-cert:principal=deploy', 'ssh-login']),
   ];
 
   it('starts with the keys that are most likely to log in', () => {
-    const expected = ['f-any', 'e-user', 'd-approve', 'c-lost', 'b-host', 'a-git'];
+    const expected = ['f-any', 'e-user', 'd-approve', 'd-rule', 'c-lost', 'b-host', 'a-git'];
     expect(names(keys)).toEqual(expected);
     expect(names(keys.toReversed())).toEqual(expected);
   });

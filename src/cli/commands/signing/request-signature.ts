@@ -4,6 +4,7 @@
  * @module
  */
 
+import { NO_WAIT } from '../../../base/batches.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { PUBLIC_KEY_HEADER } from '../../../client/key-selection.ts';
@@ -52,20 +53,23 @@ export function signTimeouts(context: Context): ReturnType<Context['sessionTimeo
   });
 }
 
-/** Returns the timeout to use without `--timeout`, or undefined for the daemon's default. */
+const approvalWaitMs = ({ showsProgress }: Context): number =>
+  showsProgress ? TERMINAL_APPROVAL_MS : LIMITS.sessionTtlMs;
+
+/** Returns the timeout to use without `--timeout` if all of a key's requests may need approval. */
 async function defaultWaitMs(
   context: Context,
   client: ControlClient,
   name: string,
 ): Promise<number | undefined> {
   if ((await context.login()) === undefined) return undefined;
-  const terminalMs = context.showsProgress ? TERMINAL_APPROVAL_MS : undefined;
   try {
     const { guard } = await client.viewOfKey(name);
-    return guard?.approvals ? (terminalMs ?? LIMITS.sessionTtlMs) : undefined;
+    return guard?.approvals ? approvalWaitMs(context) : undefined;
   } catch (thrown) {
     // A user who may not see the key cannot find out whether the key requires approval.
-    if (toBzzzError(thrown).code === 'UNAUTHORISED') return terminalMs;
+    if (toBzzzError(thrown).code === 'UNAUTHORISED')
+      return context.showsProgress ? TERMINAL_APPROVAL_MS : undefined;
     throw thrown;
   }
 }
@@ -84,7 +88,7 @@ export async function requestSignature(
 ): Promise<SignResponse> {
   const times = signTimeouts(context);
   const waitMs = times.server ?? (await defaultWaitMs(context, client, key));
-  const headers = publicKey === undefined ? {} : { [PUBLIC_KEY_HEADER]: publicKey };
+  const keyHeader = publicKey === undefined ? {} : { [PUBLIC_KEY_HEADER]: publicKey };
   const query = { key, fresh: fresh ? 1 : undefined, meta, hash, path };
   const body =
     file === undefined && preimage === undefined
@@ -97,7 +101,8 @@ export async function requestSignature(
           ...(preimage === undefined ? {} : { shown: preimage.toBase64() }),
           ...(file === undefined ? {} : { share: await readShare(client, file) }),
         };
-  const request = retryAcrossRestarts(context, waitMs, (server) => {
+  const send = (server: number | undefined): Promise<SignResponse> => {
+    const headers = { ...keyHeader, ...(server === undefined && NO_WAIT) };
     const timeoutMs = server === undefined ? times.client : server + GRACE_MS;
     const call = body
       ? { body: { ...body, meta, hash, path, timeoutMs: server } }
@@ -105,6 +110,11 @@ export async function requestSignature(
     // Sending a large message to the holders takes time. The daemon's heartbeat extends the timeout.
     const heartbeat = octets.length > LIMITS.signMessageBytes && { onProgress() {} };
     return client.invoke('POST /v1/sign', { ...call, ...heartbeat, headers, timeoutMs });
+  };
+  // Only the host knows whether a rule asks for approval of this message, which needs a longer timeout.
+  const request = retryAcrossRestarts(context, waitMs, send).catch((thrown: unknown) => {
+    if (toBzzzError(thrown).details.needsApproval !== true) throw thrown;
+    return retryAcrossRestarts(context, approvalWaitMs(context), send);
   });
   return whileApproving(context, client, { key, message: octets }, request);
 }

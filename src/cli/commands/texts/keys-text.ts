@@ -7,7 +7,12 @@
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { newSharesHint } from '../../../mpc/keys/delegates.ts';
-import { availabilityText, formatsOf, rulesSummary } from '../../../mpc/keys/key-labels.ts';
+import {
+  availabilityText,
+  formatsOf,
+  ruleApprovals,
+  rulesSummary,
+} from '../../../mpc/keys/key-labels.ts';
 import { needsConversion } from '../../../mpc/policy/removed-rules.ts';
 import { PROTECTION_TEXTS, shareText } from '../../../mpc/redundancy/health-labels.ts';
 import { caLines } from '../../../mpc/review/change.ts';
@@ -85,6 +90,7 @@ const rulesOf = ({ suite, policy, limits, guard, allow, ca }: KeyView): string =
     isUnconverted: needsConversion({ policy, limits, guard }),
     guard,
     formats: formatsOf(allow),
+    ruleApprovals: ruleApprovals(allow),
     ca: ca?.kind,
   });
 

@@ -30,6 +30,7 @@ import {
   mainFailure,
 } from '../../../client/admin/hosts.ts';
 import { checkSameKey } from '../../../client/known-names.ts';
+import { ruleApprovals } from '../../../mpc/keys/key-labels.ts';
 import { parseRule } from '../../../mpc/policy/formats/rule-text.ts';
 import { isSpendingRule, requireTag } from '../../../mpc/policy/spending-support.ts';
 import { checkGrants } from './grants.ts';
@@ -117,8 +118,11 @@ export async function resolveDraft(
   });
   await checkHolders(deps, [...answers.keys()], added, keys);
   warnings.push(...users.flatMap((user) => liftedLimits(current?.list, user)));
-  for (const [name, id] of losingApprovers) {
-    const needed = findKey(answers, name, id)?.guard?.approvals ?? 0;
+  const gainingRules = [...keys.keys()].filter((name) => ruleApprovals(userRules(added, name)) > 0);
+  for (const name of new Set([...losingApprovers.map(([name]) => name), ...gainingRules])) {
+    const { guard, allow = [] } = findKey(answers, name, ids.get(name)) ?? {};
+    const rules = [...allow, ...userRules(draft.users, name)];
+    const needed = Math.max(guard?.approvals ?? 0, ruleApprovals(rules));
     const left = approvers(draft.users, name);
     if (left >= needed) continue;
     warnings.push(
@@ -173,6 +177,9 @@ function liftedLimits(current: AccessList | undefined, user: User): readonly str
       : `this removes the last limit of user ${user.name} on key ${name}, so keys:${prefix} allows everything that the key's own rules allow`;
   });
 }
+
+const userRules = (users: readonly User[], key: string): readonly string[] =>
+  users.flatMap(({ allow }) => allow.flatMap(([name, rule]) => (name === key ? rule : [])));
 
 /** Returns the keys for which a user loses a credential, a permission or time. */
 function restrictedKeys(old: User, user: User): readonly string[] {
