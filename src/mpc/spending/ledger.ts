@@ -36,7 +36,7 @@ export type Plan =
  */
 const DRIFT_MS = 5_000;
 
-export const entryKey = ({ account, id }: Pick<Entry, 'account' | 'id'>): string =>
+const entryKey = ({ account, id }: Pick<Entry, 'account' | 'id'>): string =>
   `${account}/${id}`;
 
 /** Binary search for the first row that passes a test, which all later rows must pass too. */
