@@ -293,6 +293,7 @@ type FakeParty = Pick<
   | 'keys'
   | 'candidateKeys'
   | 'findKey'
+  | 'totals'
   | 'key'
   | 'forgetKeys'
   | 'stopKey'
@@ -550,6 +551,7 @@ export function fakeNode(): FakeNode {
     keys: () => [KEY],
     candidateKeys: () => node.keys(),
     findKey: (name) => node.key(name),
+    totals: async () => [],
     key: (name) => {
       if (name !== 'release' && name !== KEY.keyId)
         throw new BzzzError('NOT_FOUND', `key "${name}" not found`);
