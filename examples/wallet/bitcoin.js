@@ -30,7 +30,7 @@ export async function signBitcoinPayment(bzzz, key, { customer, to, amount, coin
   psbt.addOutput({ address: to, value: amount });
   if (change >= MIN_CHANGE) psbt.addOutput({ address: signer.address, value: change });
 
-  // `signAllInputsAsync` would discard the cluster's errors.
-  await Promise.all(coins.map((_, index) => psbt.signInputAsync(index, signer)));
+  // The hosts get the whole transaction, so they can apply the limits and recognize the change.
+  await signer.signPsbt(psbt);
   return psbt.finalizeAllInputs().extractTransaction().toHex();
 }

@@ -1,37 +1,38 @@
 /**
  * Follows "Build an application" and the wallet example outside the checkout, with the packed client.
- * The administrator is logged out from `user add` until the handover. The chains are local: anvil,
- * LiteSVM, and the script interpreter of bitcore-lib.
+ * The administrator is logged out, except to manage users. The chains are those of local-chains.ts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { getTransactionDecoder } from '@solana/kit';
+import { inspect } from 'node:util';
 import * as viem from 'viem';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bzzzPath, projectRoot, run, until } from '../support/cluster.ts';
-import { freePort } from '../support/free-port.ts';
-import { readPage, steps } from '../support/pages.ts';
+import { Anvil, BitcoinLedger, Solana } from '../support/local-chains.ts';
+import { guide, readPage, steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { lacksRuntimes, TOOLS } from '../support/runtimes.ts';
-import { checkSpend } from '../support/taproot-spend.ts';
 
 const HOSTS = ['node1', 'node2', 'node3'];
 const CALLS = ['createKey', 'exportKey', 'sign', 'result', 'verify'];
-const ANVIL = `@foundry-rs/anvil-linux-${process.arch === 'x64' ? 'amd64' : process.arch}/bin/anvil`;
-/** The amount of every payment in the example's README. */
-const AMOUNT = 1_000_000;
+const CHAINS = ['ethereum', 'solana', 'bitcoin'] as const;
+type Chain = (typeof CHAINS)[number];
+/** The example's payments, in the smallest unit. The large ones are 100 times as much. */
+const SMALL = { ethereum: 6n * 10n ** 16n, solana: 600_000_000n, bitcoin: 600_000n };
+/** The example's placeholders for the state of the chains. */
+const NO_HASH = '1'.repeat(32);
+const NO_ACCOUNT = 'Nonce'.padEnd(43, '1');
+const txid = (n: number): string => String(n).padStart(64, '0');
 
 let home: string;
 let app: string;
 let env: Record<'PATH' | 'HOME' | 'TMPDIR' | 'XDG_STATE_HOME' | 'TEMPORARY_BZZZ_CLUSTER', string>;
 let dev: ChildProcess | undefined;
-let anvil: ChildProcess | undefined;
-let rpcUrl: string;
+let chains: { ethereum: Anvil; solana: Solana; bitcoin: BitcoinLedger };
 
 const attempt = (script: string, ...args: string[]) =>
   run('bash', ['-eo', 'pipefail', '-c', script, 'bash', ...args], { env, cwd: app });
@@ -43,6 +44,8 @@ async function shell(script: string, ...args: string[]): Promise<string> {
 }
 
 const evaluate = (program: string) => shell('node --input-type=module -e "$1"', program);
+const asAdmin = (script: string) =>
+  shell(script.replaceAll(/^ *bzzz /gm, 'bzzz --token-file $TEMPORARY_BZZZ_CLUSTER/admin.login '));
 const dirOf = (host: string): string => join(env.TEMPORARY_BZZZ_CLUSTER, host);
 
 type Addresses = { ethereum: viem.Address; solana: string; bitcoin: string };
@@ -96,18 +99,49 @@ async function startCluster(): Promise<void> {
   env.TEMPORARY_BZZZ_CLUSTER = /folder=(.*)/.exec(printed)![1]!;
 }
 
-async function startAnvil(): Promise<void> {
-  const port = await freePort();
-  rpcUrl = `http://127.0.0.1:${port}`;
-  const args = ['--host', '127.0.0.1', '--port', String(port), '--chain-id', '11155111'];
-  anvil = spawn(join(TOOLS, ANVIL), args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
-  let printed = '';
-  anvil.stdout?.on('data', (chunk) => (printed += chunk));
-  await until('anvil listens', () => printed.includes('Listening on'));
+/** Returns one chain's command from a block of the example, with the function that it calls. */
+function commandFor(chain: Chain, block: string): string {
+  const [to] = steps('shop:pay').split('\n');
+  const line = block.split('\n').find((one) => one.startsWith(`node pay.js ${chain} `));
+  return `${to}\n${line?.replace(/ &$/, '')}`;
 }
 
-const ethereum = () =>
-  viem.createTestClient({ mode: 'anvil', transport: viem.http(rpcUrl) }).extend(viem.publicActions);
+/** Funds a customer, and returns the example's small payment for the chain's present state. */
+async function smallPayment(chain: Chain, customer: number): Promise<string> {
+  const from = await addressesOf(customer);
+  if (chain === 'ethereum') await chains.ethereum.fund(from.ethereum, viem.parseEther('20'));
+  if (chain === 'solana') chains.solana.fund(from.solana, 200n * 10n ** 9n);
+  if (chain === 'bitcoin') chains.bitcoin.fund(from.bitcoin, txid(1), 2_000_000);
+  const state = { 42: String(customer), [NO_HASH]: chains.solana.blockhash() };
+  return commandFor(chain, steps('shop:pay', state));
+}
+
+/** Executes a signed transaction, and returns what the recipient gained. */
+async function execute(chain: Chain, signed: string): Promise<bigint> {
+  const { [chain]: to } = await addressesOf(43);
+  const before = await chains[chain].balance(to);
+  await chains[chain].execute(signed);
+  return (await chains[chain].balance(to)) - before;
+}
+
+/**
+ * Runs a guide's two commands for an approver, once a payment waits. Returns what the approver saw.
+ * @param payment fails the wait if it ends first.
+ */
+async function decide(commands: string, payment: Promise<unknown>): Promise<string> {
+  const [list = '', approve = ''] = commands.split('\n');
+  let hasEnded = false;
+  const ended = Promise.allSettled([payment]).finally(() => (hasEnded = true));
+  const review = await until('the payment waits', async () => {
+    const listed = await shell(list);
+    return (hasEnded || listed.includes('pending approval')) && { listed };
+  });
+  if (hasEnded) expect.unreachable(`no approval was needed: ${inspect(await ended)}`);
+  const ids = [...review.listed.matchAll(/^pending approval: .* (\w{40})$/gm)];
+  expect(ids).toHaveLength(1);
+  await shell(approve.replace(/\bID$/, ids[0]![1]!));
+  return review.listed;
+}
 
 interface Step {
   readonly method: string;
@@ -168,23 +202,121 @@ describe.skipIf(lacksRuntimes())('an application', () => {
       TEMPORARY_BZZZ_CLUSTER: '',
     };
     await install();
-    await Promise.all([startCluster(), startAnvil()]);
-    await shell(steps('shop:setup'));
+    chains = {
+      ethereum: await Anvil.start(env),
+      solana: new Solana(),
+      bitcoin: new BitcoinLedger(),
+    };
+    await startCluster();
+    await asAdmin(steps('shop:setup'));
   }, 600_000);
   afterAll(async () => {
-    for (const child of [dev, anvil]) if (child?.kill('SIGTERM')) await once(child, 'close');
+    if (dev?.kill('SIGTERM')) await once(dev, 'close');
+    await chains?.ethereum.stop();
     rmSync(home, { recursive: true, force: true });
   });
 
-  it("runs the guide's program, and anvil mines its transfer", async () => {
-    await ethereum().setBalance({ address: (await addressesOf(42)).ethereum, value: 10n ** 18n });
-    writeFileSync(join(app, 'send.mjs'), steps('app:library'));
-    await shell('RPC_URL=$1 node send.mjs', rpcUrl);
-    const address = '0x000000000000000000000000000000000000dEaD';
-    await until(
-      'the transfer is mined',
-      async () => (await ethereum().getBalance({ address })) === 1n,
-    );
+  it('has no key that `doctor` finds unlimited, until the program creates one without rules', async () => {
+    const unlimited = async (): Promise<readonly string[]> => {
+      const { stdout } = await attempt(
+        'bzzz --token-file $TEMPORARY_BZZZ_CLUSTER/admin.login doctor --json',
+      );
+      const { notes } = JSON.parse(stdout) as { notes: { id: string; text: string }[] };
+      return notes.filter(({ id }) => id === 'key-unlimited').map(({ text }) => text);
+    };
+    expect(await unlimited()).toEqual([]);
+    await shell('bzzz --token-file shop.login key create wallet-open --suite ecdsa-secp256k1');
+    expect(await unlimited()).toEqual([expect.stringMatching(/^key wallet-open is /)]);
+  });
+
+  describe.each([
+    { chain: 'ethereum', amount: '6 ether', total: 'total=10ether/24h' },
+    { chain: 'solana', amount: '60 SOL', total: 'total=100sol/24h' },
+    { chain: 'bitcoin', amount: '0.6 BTC', total: 'total=1btc/24h' },
+  ] as const)('on $chain', ({ chain, amount, total }) => {
+    /** The large payment for the chain's present state. Each call returns another transaction. */
+    async function largePayment(round: 0 | 1): Promise<string> {
+      const from = await addressesOf(42);
+      const { account, nonce } = await chains.solana.createNonce(from.solana);
+      const [first, second] = [2 + 2 * round, 3 + 2 * round];
+      for (const n of [first, second]) chains.bitcoin.fund(from.bitcoin, txid(n), 40_000_000);
+      const state = {
+        ...{ '6 1': `6 ${1 + round}`, [NO_HASH]: nonce, [NO_ACCOUNT]: account },
+        ...{ '%064d 2': `%064d ${first}`, '%064d 3': `%064d ${second}` },
+      };
+      return commandFor(chain, steps('shop:large', state));
+    }
+
+    it('executes a small payment without approval', async () => {
+      const signed = await shell(await smallPayment(chain, 42));
+      expect(await execute(chain, signed)).toBe(SMALL[chain]);
+    });
+
+    it('executes a large payment after one approval that shows its recipient and amount', async () => {
+      const payment = shell(await largePayment(0));
+      const review = await decide(steps('shop:review'), payment);
+      expect(review).toContain((await addressesOf(43))[chain]);
+      expect(review).toContain(` ${amount}`);
+      const signed = await payment;
+      // A person takes longer than a blockhash lasts.
+      chains.solana.expireBlockhash();
+      expect(await execute(chain, signed)).toBe(100n * SMALL[chain]);
+    });
+
+    it('refuses the payment that would exceed the total', async () => {
+      const { code, stdout, stderr } = await attempt(await largePayment(1));
+      expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
+      expect(stderr).toMatch(new RegExp(`^refused: .* ${total} has .* left`));
+    });
+  });
+
+  it('prints the refusal that the example shows', async () => {
+    const { stderr } = await attempt(commandFor('ethereum', steps('shop:refused')));
+    expect(stderr.trim()).toBe(guide('shop:refused').split('\n')[1]);
+  });
+
+  describe("the guide's program", () => {
+    const DEAD = '0x000000000000000000000000000000000000dEaD';
+    const send = (value: string) => {
+      writeFileSync(join(app, 'send.mjs'), steps('app:library', { '1n': value }));
+      return attempt('RPC_URL=$1 node send.mjs', chains.ethereum.url);
+    };
+    const mined = (wei: bigint) =>
+      until('the transfer is mined', async () => (await chains.ethereum.balance(DEAD)) === wei);
+
+    beforeAll(async () => {
+      await chains.ethereum.fund((await addressesOf(42)).ethereum, viem.parseEther('20'));
+      await asAdmin(steps('app:approve'));
+    });
+
+    it('sends a small payment', async () => {
+      expect(await send('1n')).toMatchObject({ code: 0 });
+      await mined(1n);
+    });
+
+    it('sends a large payment once it is approved', async () => {
+      const payment = send('10n ** 18n');
+      expect(await decide(steps('app:review'), payment)).toMatch(/ 1 ether$/m);
+      expect(await payment).toMatchObject({ code: 0 });
+      await mined(10n ** 18n + 1n);
+    });
+
+    it("gets the errors of the guide's table", async () => {
+      const failure = (ether: number, timeoutMs?: number) =>
+        evaluate(`import { connect, readTokens } from 'bzzz-client';
+        import { viemAccount } from 'bzzz-client/viem';
+        const bzzz = connect({ tokens: await readTokens('shop.login') });
+        const account = await viemAccount(bzzz, 'wallet-ethereum', { path: 'm/0/42', timeoutMs: ${timeoutMs} });
+        const payment = { chainId: 11155111, to: '${DEAD}', gas: 21000n, maxFeePerGas: 1n };
+        await account.signTransaction({ ...payment, value: ${ether}n * 10n ** 18n })
+          .catch(({ cause }) => console.log(cause.code, cause.details.rule));
+        await bzzz.close();`);
+      expect(await failure(11)).toBe('REFUSED_BY_POLICY total');
+      expect(await failure(1, 5_000)).toBe('REFUSED_BY_POLICY approvals');
+      const denied = failure(1);
+      await decide(steps('app:review', { approve: 'deny' }), denied);
+      expect(await denied).toBe('REFUSED_BY_POLICY approvals');
+    });
   });
 
   it("passes the example's own tests with the mock", async () => {
@@ -195,7 +327,7 @@ describe.skipIf(lacksRuntimes())('an application', () => {
     const script = `PATH=$PWD/node_modules/.bin:$PATH\n${steps('shop:python')}`;
     const signature = `0x${await shell(script)}` as const;
     const unsigned = /unsigned=(\w+)/.exec(script)?.[1] as viem.Hex;
-    expect(viem.parseTransaction(unsigned).value).toBe(BigInt(AMOUNT));
+    expect(viem.parseTransaction(unsigned).value).toBe(1_000_000n);
     expect(await viem.recoverAddress({ hash: viem.keccak256(unsigned), signature })).toBe(
       (await addressesOf(42)).ethereum,
     );
@@ -225,7 +357,9 @@ describe.skipIf(lacksRuntimes())('an application', () => {
       expect(code, command).not.toBe(0);
       return stdout + stderr;
     };
-    const sign = 'sign wallet-ethereum --message other';
+    // The key's rules allow this payment.
+    const unsigned = /unsigned=(\w+)/.exec(steps('shop:python'))?.[1];
+    const sign = `sign wallet-ethereum --hash keccak256 --path m/0/7 --hex ${unsigned}`;
     for (const login of ['other.login', 'reader.login']) {
       expect(await refusal(`--token-file ${login} ${sign}`)).toContain('UNAUTHORISED');
       expect(await refusal(`--token-file ${login} key create wallet-9`)).toContain('UNAUTHORISED');
@@ -237,65 +371,27 @@ describe.skipIf(lacksRuntimes())('an application', () => {
   });
 
   describe('with one host killed', () => {
-    let from: Addresses;
-    let to: Addresses;
-    let signed: { ethereum: string; solana: string; bitcoin: string };
-    /** Its types are not installed with the project's own dependencies. */
-    let litesvm: ReturnType<NodeJS.Require>;
-    let svm: typeof litesvm;
-
-    beforeAll(async () => {
-      litesvm = createRequire(join(TOOLS, 'index.js'))('litesvm');
-      svm = new litesvm.LiteSVM();
-      await shell(steps('shop:kill'));
-      // No host has seen this customer's path before.
-      [from, to] = await Promise.all([addressesOf(1_000_042), addressesOf(43)]);
-      const script = steps('shop:pay', {
-        42: '1000042',
-        ['1'.repeat(32)]: svm.latestBlockhash(),
-      });
-      const [ethereum = '', solana = '', bitcoin = ''] = (await shell(script)).split('\n');
-      signed = { ethereum, solana, bitcoin };
-    }, 240_000);
+    beforeAll(() => shell(steps('shop:kill')));
     afterAll(() => shell(`host=$1\n${steps('dev:restart')}`, dirOf('node1')), 120_000);
 
-    it('anvil mines a transfer from a derived address', async () => {
-      const chain = ethereum();
-      await chain.setBalance({ address: from.ethereum, value: 10n ** 18n });
-      const hash = await chain.sendRawTransaction({
-        serializedTransaction: signed.ethereum as viem.Hex,
-      });
-      expect(await chain.waitForTransactionReceipt({ hash, pollingInterval: 100 })).toMatchObject({
-        status: 'success',
-        from: from.ethereum.toLowerCase(),
-      });
-      expect(await chain.getBalance({ address: to.ethereum })).toBe(BigInt(AMOUNT));
+    // No host has seen this customer's path before.
+    it.each(CHAINS)("executes a new customer's payment on %s", async (chain) => {
+      const signed = await shell(await smallPayment(chain, 1_000_042));
+      expect(await execute(chain, signed)).toBe(SMALL[chain]);
     });
 
-    it('LiteSVM executes a transfer from a derived address, and rejects a wrong amount', () => {
-      svm.airdrop(from.solana, 10n ** 9n);
-      const send = (bytes: Uint8Array) =>
-        svm.sendTransaction(getTransactionDecoder().decode(bytes));
-      const bytes = Buffer.from(signed.solana, 'base64');
+    it('LiteSVM rejects a payment with another amount', async () => {
+      const bytes = Buffer.from(await shell(await smallPayment('solana', 44)), 'base64');
       // The amount has eight bytes, and only the number of lookup tables follows it.
-      expect(bytes.readBigUInt64LE(bytes.length - 9)).toBe(BigInt(AMOUNT));
-      const altered = Uint8Array.from(bytes).fill(1, -9, -8);
-      expect(String(send(altered))).toContain('SignatureFailure');
-      expect(send(bytes)).toBeInstanceOf(litesvm.TransactionMetadata);
-      expect(svm.getBalance(to.solana)).toBe(BigInt(AMOUNT));
+      expect(bytes.readBigUInt64LE(bytes.length - 9)).toBe(SMALL.solana);
+      const altered = bytes.fill(1, bytes.length - 9, bytes.length - 8).toString('base64');
+      await expect(execute('solana', altered)).rejects.toThrow('SignatureFailure');
     });
 
-    it('bitcore-lib accepts a Taproot spend from a derived address, and rejects a wrong amount', () => {
-      const spending = (satoshis: number) =>
-        checkSpend(signed.bitcoin, [{ address: from.bitcoin, satoshis }]);
-      expect(spending(2_000_000)).toEqual({
-        valid: [true],
-        outputs: [
-          { address: to.bitcoin, satoshis: AMOUNT },
-          { address: from.bitcoin, satoshis: 999_000 },
-        ],
-      });
-      expect(spending(2_000_001).valid).toEqual([false]);
+    it('bitcore-lib rejects a payment from a coin with another amount', async () => {
+      const signed = await shell(await smallPayment('bitcoin', 44));
+      chains.bitcoin.fund((await addressesOf(44)).bitcoin, txid(1), 2_000_001);
+      await expect(execute('bitcoin', signed)).rejects.toThrow('invalid witness');
     });
   });
 
@@ -322,11 +418,9 @@ describe.skipIf(lacksRuntimes())('an application', () => {
   });
 
   it('hands the keys to another user, and refuses the removed one', async () => {
-    await shell(
-      `export BZZZ_TOKEN_FILE=$TEMPORARY_BZZZ_CLUSTER/admin.login\n${steps('app:handover')}`,
-    );
+    await asAdmin(steps('app:handover'));
     const { ethereum: address } = await addressesOf(42);
-    const pay = `node pay.js ethereum 42 ${address} 1 2`;
+    const pay = `node pay.js ethereum 42 ${address} 0.01 2`;
     for (const command of [
       pay,
       'bzzz --token-file shop.login sign wallet-ethereum --message late --json',
@@ -339,5 +433,10 @@ describe.skipIf(lacksRuntimes())('an application', () => {
       `mv shop2.login shop.login; ${pay}`,
     )) as `0x02${string}`;
     expect(await viem.recoverTransactionAddress({ serializedTransaction })).toBe(address);
+    const overTotal = await attempt(commandFor('ethereum', steps('shop:refused')));
+    expect(overTotal.stderr).toContain('total=10ether/24h');
+    expect(await asAdmin(steps('shop:nonces'))).toMatch(
+      new RegExp(`^(?=.* nonce=1 ).*account=${address}`, 'm'),
+    );
   });
 });

@@ -91,15 +91,29 @@ async function runProgram(
   return ran.stdout.trim();
 }
 
-/** Runs the guide's `pay.js` as a user. */
-const pay = (user: TestUser, ...args: string[]): Promise<string> =>
-  runProgram(steps('wallet:pay'), user.env, args);
+/** Signs a payment from the key `treasury` as a user, with viem. */
+const pay = (user: TestUser, ...args: [to: string, nonce: string, ether: string]) =>
+  runProgram(
+    `import { connect, fromSettings } from 'bzzz/client';
+    import { viemAccount } from 'bzzz/client/viem';
+    import { parseEther, parseGwei } from 'viem';
+    const [to, nonce, ether] = process.argv.slice(2);
+    const bzzz = connect(await fromSettings());
+    const account = await viemAccount(bzzz, 'treasury', { path: 'm/0/7' });
+    console.log(await account.signTransaction({
+      chainId: 1, nonce: Number(nonce), to, value: parseEther(ether),
+      gas: 21_000n, maxFeePerGas: parseGwei('100'),
+    }));
+    await bzzz.close();`,
+    user.env,
+    args,
+  );
 
 /** Approves the next payment as the user alice, and returns the review that she saw. */
 async function approvePayment(): Promise<string> {
   const alice = users.get('alice');
   const review = await until('the request is listed', async () => {
-    const text = await type(b, alice.shell(steps('wallet:review')));
+    const text = await type(b, alice.shell('bzzz session ls'));
     return text.includes('pending approval: ') && text;
   });
   await type(b, alice.shell(/^pending approval: (.*)$/m.exec(review)?.[1] ?? 'false'));
@@ -172,17 +186,19 @@ it('a request is audited with its hash and path', async () => {
   }
 });
 
-it('an EVM executes the approved payment of examples/ethereum-treasury/README.md', async () => {
+it('an EVM executes a payment from a key that always needs approval', async () => {
   users = await Users.init(cluster);
-  const created = await type(a, users.admin.shell(steps('wallet:create', { RECIPIENT })));
+  const created = await type(
+    a,
+    users.admin.shell(`bzzz key create treasury --suite ${suite} --threshold 2 --parties 3 --approvals 1 \\
+      --allow eth-tx:chain=1,to=${RECIPIENT},value=0.5ether,fee=0.01ether,path=m/0/7
+    bzzz key export treasury --format ethereum --path m/0/7`),
+  );
   const from = createAddressFromString(/^0x\w{40}$/m.exec(created)?.[0] ?? '');
   await hasStatus([a, b, c], 'treasury', 0);
   await users.add('alice', '--may', 'approve:treasury');
   const payer = await users.add('payments', '--may', 'sign:treasury');
-  const [raw, review] = await Promise.all([
-    pay(payer, RECIPIENT, '0', '0.25', '30'),
-    approvePayment(),
-  ]);
+  const [raw, review] = await Promise.all([pay(payer, RECIPIENT, '0', '0.25'), approvePayment()]);
   expect(review).toMatch(new RegExp(`to +${RECIPIENT}\\n +value +0.25 ether\\n[^]*path +m/0/7`));
   const tx = createTxFromRLP(viem.toBytes(raw));
   const vm = await createVM();
@@ -192,7 +208,7 @@ it('an EVM executes the approved payment of examples/ethereum-treasury/README.md
   expect(paid?.balance).toBe(viem.parseEther('0.25'));
 });
 
-it('the guide finds the nonce of a stolen login, cancels it and moves the funds', async () => {
+it('the wallet example finds the nonce of a stolen login, cancels it and moves the funds', async () => {
   const from = createAddressFromString(await exported('treasury', 'format=ethereum&path=m/0/7'));
   const unsigned = payment({ nonce: 1 });
   const sign = `sign treasury -q --hash keccak256 --path m/0/7 --hex ${unsigned}`;
@@ -201,8 +217,9 @@ it('the guide finds the nonce of a stolen login, cancels it and moves the funds'
   const signature = viem.parseSignature(`0x${/^\w{130}$/m.exec(await stealing)?.[0]}`);
   const stolen = viem.serializeTransaction(viem.parseTransaction(unsigned), signature);
 
-  await type(a, users.admin.shell(steps('wallet:revoke')));
-  const logs = await Promise.all([a, b, c].map((node) => type(node, steps('wallet:nonces'))));
+  await type(a, users.admin.shell('bzzz user remove payments'));
+  const key = { 'wallet-ethereum': 'treasury' };
+  const logs = await Promise.all([a, b, c].map((node) => type(node, steps('shop:nonces', key))));
   const listed = logs.join('\n');
   const entry = listed.split('\n').find((line) => line.includes('nonce=1'));
   for (const detail of [
@@ -213,15 +230,14 @@ it('the guide finds the nonce of a stolen login, cancels it and moves the funds'
   ])
     expect(entry).toContain(detail);
 
-  const created = await type(a, users.admin.shell(steps('wallet:new-key', { RECIPIENT })));
-  const NEW_ADDRESS = /^0x\w{40}$/m.exec(created)?.[0] ?? '';
+  const NEW_ADDRESS = await exported('wallet', 'format=ethereum&path=m/0/7');
   const [changed] = await Promise.all([
-    type(a, steps('wallet:redirect', { NEW_ADDRESS, CONTRACT })),
+    type(a, steps('shop:redirect', { ...key, 11155111: '1', NEW_ADDRESS, CONTRACT })),
     agree(b),
   ]);
   expect(changed).not.toContain('warning: rule');
   const payer = await users.add('ada', '--may', 'sign:treasury');
-  const moving = pay(payer, NEW_ADDRESS, '1', '0.9979', '100');
+  const moving = pay(payer, NEW_ADDRESS, '1', '0.9979');
   await approvePayment();
 
   const vm = await createVM();
@@ -234,20 +250,22 @@ it('the guide finds the nonce of a stolen login, cancels it and moves the funds'
   expect(moved?.balance).toBe(viem.parseEther('0.9979'));
   await vm.stateManager.putAccount(from, createAccount({ balance, nonce: 2n }));
   await expect(execute(stolen)).rejects.toThrow('nonce');
-  expect(await type(a, steps('wallet:retire'))).toContain('nothing was changed');
+  expect(await type(a, 'bzzz key retire treasury --dry-run')).toContain('nothing was changed');
 });
 
 it('pasted hex is signed as a transaction, and a near miss names its option', async () => {
+  const rule = steps('ethereum:tokens', { CONTRACT, RECIPIENT });
   const created = await type(
     a,
-    steps('wallet:tokens', { CONTRACT, RECIPIENT, '--suite': '--no-guard --suite' }),
+    `bzzz key create payroll --no-guard --suite ${suite} --threshold 2 --parties 3 --allow ${rule}`,
   );
   expect(created).not.toContain('warning: rule');
   await hasStatus([a, b, c], 'payroll', 0);
   const tx = tokenPayment(tokenCall(RECIPIENT, 250_000_000n));
   const file = join(a.home, 'tx.hex');
   writeFileSync(file, `\ufeff${tx}\r\n`, 'utf16le');
-  expect(await type(a, steps('wallet:hex'))).toContain(viem.keccak256(tx).slice(2));
+  const signHex = 'bzzz sign payroll --hash keccak256 --path m/0/7 --hex - < tx.hex';
+  expect(await type(a, signHex)).toContain(viem.keccak256(tx).slice(2));
 
   const asText = ['--hash', 'keccak256', '--file', file];
   for (const [args, code, advice] of [
