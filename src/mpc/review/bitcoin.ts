@@ -3,6 +3,7 @@
  * @module
  */
 import { BTC, formatAmount } from '../../formats/amounts.ts';
+import { formatList } from '../../formats/display-text.ts';
 import type { ParsedMessage } from '../../formats/types.ts';
 import { textsOf } from '../policy/formats/limit.ts';
 import { type Detail, listRow, row } from './detail.ts';
@@ -16,7 +17,8 @@ export function bitcoinDetails({ fields }: ParsedMessage): readonly Detail[] {
     listRow('change', textsOf(fields.change)),
     ...(network === 'mainnet' ? [] : [row('warning', warning)]),
     row('inputs', `${ownInputs} of ${inputs} to be signed`),
-    listRow('input paths', textsOf(fields.inputPaths)),
+    // A sweep has hundreds, which would push the recipients off the screen.
+    row('input paths', formatList(textsOf(fields.inputPaths))),
     row('txid', String(fields.txid)),
   ];
 }

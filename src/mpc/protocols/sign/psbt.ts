@@ -3,6 +3,7 @@
  * share the user's signed request and its approvals (policy/psbt-request.ts).
  * @module
  */
+import { millis } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
@@ -21,6 +22,9 @@ export interface PsbtCall extends Pick<SignCall, Shared | 'evidence' | 'collectA
 
 /** The inputs of one PSBT that may wait or run at once, so that others find room in the key's queue. */
 const CONCURRENT_INPUTS = QUEUE_LIMITS.waiting / 4;
+
+/** Each input extends the default timeout by this much. */
+const INPUT_MS = 100;
 
 /** Lets the audit entry of the client's call describe the transaction. */
 export const describeSpend = ({ hash, parsed }: Spend, { deps }: SignContext): void =>
@@ -43,9 +47,12 @@ export function checkInputs(
       hint: 'upgrade the holders',
     });
   }
+  const extraMs = call.timeoutMs === undefined ? spend.inputs.size * INPUT_MS : 0;
   return [...spend.inputs.values()].map(({ sighash, path, merkleRoot }) => {
     const request = { ...call, message: sighash, shown: psbt, fresh: true };
-    return checkSignRequest({ ...request, options: { path, merkleRoot } }, key, context);
+    const checked = checkSignRequest({ ...request, options: { path, merkleRoot } }, key, context);
+    const [timeoutMs, until] = [checked.timeoutMs + extraMs, millis(checked.until + extraMs)];
+    return { ...checked, timeoutMs, until };
   });
 }
 
