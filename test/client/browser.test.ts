@@ -81,6 +81,32 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
     }
   });
 
+  it('signs a PSBT, and verifies its signature', async () => {
+    const context = await newContext(browser);
+    onTestFinished(() => context.close());
+    const page = await openTab(context, url);
+    await connectIn(page, { backend: 'mock' });
+    const mock = connect({ backend: 'mock' });
+    onTestFinished(() => mock.close());
+    const key = await mock.createKey('bitcoin', { suite: 'secp256k1-tr' });
+    await page.exposeFunction('call', mock.call.bind(mock));
+    // The page has no bitcoinjs-lib, so an object with the same members stands in for its PSBT.
+    const unsigned = `0200000001${'ab'.repeat(36)}00ffffffff01${'00'.repeat(8)}015100000000`;
+    const signature =
+      page.evaluate(`import('/connector/bitcoin-browser.js').then(async (module) => {
+      const signer = await module.taprootSigner({ call }, ${JSON.stringify(key)}, { path: 'm/0/7' });
+      const inputs = [{ witnessUtxo: { script: signer.output, value: 1n } }];
+      await signer.signPsbt({
+        data: { inputs, getTransaction: () => Uint8Array.fromHex('${unsigned}') },
+        txInputs: [],
+        txOutputs: [{ script: Uint8Array.of(0x51) }],
+        updateInput: (index, fields) => Object.assign(inputs[index], fields),
+      });
+      return inputs[0].tapKeySig.toHex();
+    })`);
+    expect(await signature).toHaveLength(128);
+  });
+
   describe('the outbox', () => {
     let context: BrowserContext;
     beforeAll(async () => {

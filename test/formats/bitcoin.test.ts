@@ -1,7 +1,10 @@
 /** The format `btc-tx`: what holders read from a PSBT, and what the rules allow. */
 import { address, payments } from 'bitcoinjs-lib';
 import { describe, expect, it } from 'vitest';
+import { sha256 } from '../../src/base/bytes.ts';
 import { LIMITS } from '../../src/base/limits.ts';
+import { reviewRequest } from '../../src/client/approver/review.ts';
+import { PSBT_HASH } from '../../src/formats/types.ts';
 import { checkRules } from '../../src/mpc/changes/rule-checks.ts';
 import { parseRules } from '../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../src/mpc/policy/formats/rules.ts';
@@ -50,6 +53,17 @@ describe('an input of a PSBT', () => {
     expect(requestDetails(shown(psbt)).map(({ name }) => name)).toContain('warning');
     expect(refusal(RULE, psbt)).toBeUndefined();
     expect(refusal(RULE.replace(SHOP, recipient), PAYMENT)).toBeUndefined();
+  });
+
+  it("is decoded by the approver's client, unless the host sends another PSBT", async () => {
+    const subject = { action: 'sign', messageHash: sha256(PAYMENT), hash: PSBT_HASH };
+    const view = { key: { ...KEY, groupKey: KEY.groupKey.toHex() } };
+    const review = (psbt: Uint8Array) => {
+      const host = { unchecked: async () => ({ message: '', shown: psbt.toBase64() }) };
+      return reviewRequest({ host, view, request: { subject } } as never);
+    };
+    expect((await review(PAYMENT)).what.text).toContain(`1 BTC to ${SHOP}`);
+    await expect(review(psbtOf([COIN], [shop(1n)]))).rejects.toThrow('does not match');
   });
 
   const sighash = reference(PAYMENT).sighash(0);

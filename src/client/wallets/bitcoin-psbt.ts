@@ -75,7 +75,7 @@ export async function signPsbt(psbt: Psbt, signer: PsbtSigner): Promise<void> {
   const { transaction, inputs } = decodePsbt(request);
   const { signatures } = Object(await signer.send(request.toBase64()));
   const given = new Map<unknown, unknown>(
-    Array.from(signatures ?? [], (one) => [Object(one).input, Object(one).signature]),
+    Array.isArray(signatures) ? signatures.map((one) => [one?.input, one?.signature]) : [],
   );
   const sighashOf = sighashesOf(
     transaction,
