@@ -117,6 +117,10 @@ export const LIMITS = {
   psbtBytes: 524_288,
   /** A PSBT's inputs and outputs with a derivation path. A standard transaction has at most 1,738 inputs. */
   psbtPaths: 2_048,
+  /** The distinct keys to derive for those paths, including their parents. */
+  psbtDerivations: 4_096,
+  /** The distinct paths of a PSBT's outputs. All must fit in the first audit row, or change could be hidden. */
+  psbtChangePaths: 16,
   /** The largest message to sign that a key's configuration can allow. */
   largeMessageBytes: LARGE_MESSAGE_BYTES,
   /** Disk space per host for messages above `signMessageBytes` while they are being signed. */

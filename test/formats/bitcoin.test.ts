@@ -150,6 +150,12 @@ describe('a rule', () => {
 });
 
 describe('a PSBT', () => {
+  const deep = (first: number) => {
+    const [origin] = (COIN.fields as { tapBip32Derivation: object[] }).tapBip32Derivation;
+    return withFields(COIN, {
+      tapBip32Derivation: [{ ...origin, path: `m/${first}/0/0/0/0/0/0/0` }],
+    });
+  };
   const spliced = (at: number, removed: number, ...added: number[]) =>
     Uint8Array.from([...PAYMENT].toSpliced(at, removed, ...added));
 
@@ -172,6 +178,22 @@ describe('a PSBT', () => {
       'another script',
     ],
     ['too many bytes', new Uint8Array(LIMITS.psbtBytes + 1), 'exceeds the limit'],
+    [
+      'more paths for change than an audit row has',
+      psbtOf(
+        [COIN],
+        Array.from({ length: 17 }, (_, i) => own([1, i], 1n)),
+      ),
+      '17 paths for change',
+    ],
+    [
+      'too many keys to derive',
+      psbtOf(
+        Array.from({ length: 513 }, (_, i) => deep(i)),
+        [shop(1n)],
+      ),
+      '4104 distinct steps',
+    ],
     [
       'too many paths',
       psbtOf([COIN], Array(LIMITS.psbtPaths).fill({ ...CHANGE, value: 1n })),

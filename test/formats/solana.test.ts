@@ -39,6 +39,8 @@ const unchecked = (amount: bigint, from = OWN_TOKENS) =>
   call(TOKEN, [3, ...u64(amount)], [from, SHOP_TOKENS, SELF]);
 const create = (program = TOKEN as typeof SELF) =>
   call(ASSOCIATED, [1], [SELF, SHOP_TOKENS, SHOP, MINT, SYSTEM, program]);
+const createFor = (owner: typeof SELF) =>
+  call(ASSOCIATED, [1], [SELF, filled(9), owner, MINT, SYSTEM, TOKEN]);
 const price = (microLamports: bigint, ...extra: number[]) =>
   call(BUDGET, [3, ...u64(microLamports), ...extra]);
 const advanceNonce = call(SYSTEM, u32(4), [filled(7), filled(8), SELF]);
@@ -61,7 +63,11 @@ describe('an approver', () => {
     expect(
       Object.fromEntries(requestDetails(all).map(({ name, values }) => [name, values])),
     ).toEqual({
-      pays: [`1 SOL to ${SHOP}`, `7 units of token ${MINT} to ${SHOP}`],
+      pays: [
+        `1 SOL to ${SHOP}`,
+        `7 units of token ${MINT} to ${SHOP}`,
+        `the rent of a token account of ${SHOP}`,
+      ],
       'maximum fee': ['0.00267764 SOL'],
       memos: ['"order 7"'],
       warning: ['it has a durable nonce, and does not expire'],
@@ -80,7 +86,10 @@ describe('an approver', () => {
 
   it('is not told the owner of an account in a lookup table', () => {
     const { fields } = parse([create(), checked(7n, THIEF)], { table: [SHOP_TOKENS, THIEF] });
-    expect(fields.actions).toEqual([expect.stringMatching(/in a lookup table$/)]);
+    expect(fields.actions).toEqual([
+      expect.stringMatching(/in a lookup table$/),
+      `the rent of a token account of ${SHOP}`,
+    ]);
   });
 
   it("sees neither another signer's transfers nor a sponsor's fee", () => {
@@ -104,6 +113,7 @@ describe('a rule', () => {
       [advanceNonce, limit, price(10n ** 9n), pay(SHOP, 1n), memo],
     ],
     ['tokens to a new account', TOKENS, [create(), checked(250_000_000n)]],
+    ["the signer's own token account", COINS, [createFor(SELF)]],
     ['tokens without a mint', TOKENS, [unchecked(1n)]],
     ['a listed token account', TOKENS.replace(SHOP, THIEF), [checked(1n, THIEF)]],
     ['a listed program', `sol-tx:value=0,fee=any,program=${PROGRAM}`, [call(PROGRAM, [], [SELF])]],
@@ -119,6 +129,8 @@ describe('a rule', () => {
     ['a priority fee', COINS, [price(10n ** 9n)], 'maximum fee is 0.200005 SOL'],
     ['a priority fee with extra bytes', COINS, [price(10n ** 9n, 0)], 'maximum fee'],
     ['rent for two accounts', COINS, [create(), create()], 'maximum fee'],
+    ["a stranger's rent", COINS, [createFor(THIEF)], `does not allow recipient ${THIEF}`],
+    ["a stranger's rent with tokens", TOKENS, [createFor(THIEF)], `token account ${THIEF}`],
     ['tokens under a rule for coins', COINS, [checked(1n)], 'does not allow token'],
     ['coins under a rule for tokens', TOKENS, [checked(1n), pay(SHOP, 1n)], 'the value is'],
     ['split tokens', TOKENS, [checked(250_000_000n), unchecked(1n)], 'token amount is 250000001'],

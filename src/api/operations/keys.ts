@@ -245,7 +245,8 @@ export const getKey = operation({
   response: s.key,
   run: async ({ node }, { params: { name = '' }, grant }) => {
     const own = loginOf(grant)?.user;
-    const maySee = (user: string): boolean => own === undefined || own.admin || own.name === user;
+    const maySee = (user: string): boolean =>
+      grant === 'owner' || grant === 'group' || own?.admin === true || own?.name === user;
     const totals = await node.party.totals(name, maySee);
     return { ...node.party.key(name), ...(totals.length > 0 && { totals }) };
   },

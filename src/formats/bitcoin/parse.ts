@@ -34,6 +34,8 @@ export interface OwnInput {
 }
 
 const OP_RETURN = 0x6a;
+/** No key has a longer path, so further steps are never derived. */
+const MAX_STEPS = 8;
 /** Stands for the recipient of an output without an address. No rule can list it. */
 const NO_ADDRESS = 'a script without an address';
 
@@ -105,6 +107,23 @@ function describe(psbt: Psbt, own: readonly OwnInput[], outputKeyOf: OutputKeyOf
   };
 }
 
+/** Runs before any key is derived. @throws TOO_LARGE. */
+function checkPaths({ inputs, origins }: Psbt): void {
+  const check = (count: number, limit: number, what: string): void => {
+    if (count <= limit) return;
+    const message = `the PSBT has ${count} ${what}, which exceeds the limit of ${limit}`;
+    throw new BzzzError('TOO_LARGE', message, { hint: 'split the transaction' });
+  };
+  const ofOutputs = origins.flatMap((origin) => origin ?? []);
+  const all = [...inputs.flatMap(({ origin }) => origin ?? []), ...ofOutputs];
+  check(all.length, LIMITS.psbtPaths, 'inputs and outputs with a path');
+  check(new Set(ofOutputs.map(pathText)).size, LIMITS.psbtChangePaths, 'paths for change');
+  const steps = all.flatMap(({ path }) =>
+    path.slice(0, MAX_STEPS).map((_, i) => path.slice(0, i + 1).join()),
+  );
+  check(new Set(steps).size, LIMITS.psbtDerivations, 'distinct steps in its paths');
+}
+
 /**
  * @throws TOO_LARGE; BAD_REQUEST if the key has no input, or cannot sign one of its inputs.
  */
@@ -112,11 +131,7 @@ export function parsePsbt(
   psbt: Psbt,
   outputKeyOf: OutputKeyOf,
 ): { readonly inputs: readonly OwnInput[]; readonly parsed: ParsedMessage } {
-  const paths = [...psbt.inputs.map(({ origin }) => origin), ...psbt.origins].filter(Boolean);
-  if (paths.length > LIMITS.psbtPaths) {
-    const message = `the PSBT has ${paths.length} inputs and outputs with a path, which exceeds the limit of ${LIMITS.psbtPaths}`;
-    throw new BzzzError('TOO_LARGE', message, { hint: 'split the transaction' });
-  }
+  checkPaths(psbt);
   const sighashOf = sighashesOf(
     psbt.transaction,
     psbt.inputs.map(({ spent }) => spent),

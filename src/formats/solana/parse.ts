@@ -18,9 +18,9 @@ const UNNAMED_MINT = 'unknown';
 const sumOf = (transfers: readonly { readonly amount: bigint }[]): bigint =>
   transfers.reduce((sum, { amount }) => sum + amount, 0n);
 
-function tokenText({ to, amount, mint }: TokenTransfer, { owners }: Payment): string {
+function tokenText({ from, to, amount, mint }: TokenTransfer, { owners }: Payment): string {
   const recipient = owners.get(to) ?? (to === LOOKED_UP ? to : `token account ${to}`);
-  return `${amount} units of ${mint === undefined ? 'an unnamed token' : `token ${mint}`} to ${recipient}`;
+  return `${amount} units of ${mint === undefined ? `the token in account ${from}` : `token ${mint}`} to ${recipient}`;
 }
 
 /** One line for each way in which the transaction can move funds, the most dangerous first. */
@@ -56,7 +56,10 @@ export function parseSolanaTransaction({
   const payment = paymentOf(decoded, account);
   const { transfers, tokenTransfers, fee } = payment;
   const actions = actionsOf(payment);
-  const what = (actions.length > 1 ? totalsOf(payment) : actions).join(', ') || 'no transfer';
+  const rents = payment.funded.map((owner) => `the rent of a token account of ${owner}`);
+  const nothing =
+    rents.length > 0 ? `the rent of ${counted(rents.length, 'token account')}` : 'no transfer';
+  const what = (actions.length > 1 ? totalsOf(payment) : actions).join(', ') || nothing;
   return {
     form: 'sol-tx',
     text: `Solana: ${what}, fee up to ${formatAmount(fee, SOL)}`,
@@ -65,7 +68,8 @@ export function parseSolanaTransaction({
       account,
       blockhash: decoded.blockhash,
       durable: payment.isDurable,
-      actions,
+      actions: [...actions, ...rents],
+      funded: payment.funded,
       to: transfers.map(({ to }) => to),
       value: String(sumOf(transfers)),
       fee: String(fee),

@@ -60,6 +60,8 @@ export interface Payment {
   readonly tokenTransfers: TokenTransfer[];
   /** The owners of the token accounts that the transaction creates. */
   readonly owners: Map<string, string>;
+  /** The owners of those whose rent the signer pays, other than itself. They can keep the rent. */
+  readonly funded: string[];
   readonly memos: Uint8Array[];
   /** The programs of all other instructions. */
   readonly programs: Set<string>;
@@ -105,6 +107,7 @@ const addTokenAccount: Decoder = ({ data, accounts }, signer, payment) => {
   // The token program decides the account's size, and so its rent.
   if (!TOKEN_PROGRAMS.includes(tokenProgram)) return false;
   if (funder === signer) payment.fee += TOKEN_ACCOUNT_RENT;
+  if (funder === signer && owner !== signer) payment.funded.push(owner);
   // All accounts in lookup tables have the same name.
   if (account !== LOOKED_UP) payment.owners.set(account, owner);
   return true;
@@ -145,6 +148,7 @@ export function paymentOf(message: SolanaMessage, signer: string): Payment {
     transfers: [],
     tokenTransfers: [],
     owners: new Map(),
+    funded: [],
     memos: [],
     programs: new Set(),
     fee: message.signers[0] === signer ? transactionFee(message) : 0n,

@@ -295,16 +295,17 @@ function signingDifference(
   if (requested.publicKey && !equalBytes(requested.publicKey, key.groupKey)) return 'public key';
   if (content === undefined) return undefined;
   const note = (requested.note ?? '') === (content.meta ?? '') ? undefined : 'note';
-  // The PSBT determines the sighashes and their paths.
-  if (requested.hash === PSBT_HASH)
-    return content.spend && equalBytes(requested.messageHash, content.spend.hash)
-      ? note
-      : 'message';
+  // The PSBT determines the sighashes and their paths. A request for one sighash must not pass for
+  // it, because a host could then keep the PSBT from the approvers.
+  if (content.spend !== undefined || requested.hash === PSBT_HASH) {
+    const hash = requested.hash === PSBT_HASH ? content.spend?.hash : undefined;
+    return hash && equalBytes(requested.messageHash, hash) ? note : 'message';
+  }
   if (!equalBytes(requested.messageHash, content.messageHash)) return 'message';
   const options = refusing('evidence', key, () => parseOptions(key, requested as OptionFields));
   const [wanted, actual] = [optionFields(options), optionFields(content.options)];
   if (wanted.hash !== actual.hash) return 'hash function';
-  if (wanted.path !== actual.path || content.options.merkleRoot) return 'derivation path';
+  if (wanted.path !== actual.path) return 'derivation path';
   return note;
 }
 

@@ -36,7 +36,7 @@ export const IDENTIFYING_FIELDS: Readonly<Record<MessageFormat, IdentifyingField
   'eth-message': undefined,
   'eth-typed': { ids: ['chain', 'contract'], more: ['account', 'type', ...TOKEN_CALL, 'values'] },
   'sol-tx': { ids: ['blockhash'], more: ['account', 'value', 'fee', 'actions'] },
-  'btc-tx': { ids: ['txid'], more: ['value', 'fee', 'actions', 'change'] },
+  'btc-tx': { ids: ['txid'], more: ['value', 'fee', 'changePaths', 'actions', 'change'] },
   digest: undefined,
   raw: undefined,
 };

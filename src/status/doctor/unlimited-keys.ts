@@ -1,7 +1,7 @@
 /**
  * Finds the wallet keys that a stolen login or token could empty. A limit on each payment does not
- * prevent that, because the thief repeats the payment. A total, approvals or a list of recipients
- * does, in the rules of the key or of the user. Pure.
+ * prevent that, because the thief repeats the payment. A total or approvals do, in the rules of the key
+ * or of the user. A list of recipients protects only tokens, because fees can use up the coins. Pure.
  * @module
  */
 import { isExpired, permissionsOf, prefixesOf } from '../../access/permissions.ts';
@@ -10,7 +10,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { TOKEN_FUNCTIONS } from '../../formats/ethereum/token-call.ts';
 import { restricts } from '../../mpc/policy/formats/amount-limits.ts';
 import { ANY, approvalsOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
-import { covers, limitOf } from '../../mpc/policy/formats/limits.ts';
+import { covers } from '../../mpc/policy/formats/limits.ts';
 import { parseRule } from '../../mpc/policy/formats/rule-text.ts';
 import type { FormatRule, KeyInfo } from '../../mpc/types.ts';
 
@@ -56,12 +56,8 @@ function openAssets(rule: FormatRule, format: string): readonly string[] {
     values('call').some((selector) => TOKEN_FUNCTIONS.has(selector.toLowerCase())) ||
     (format === 'eth-typed' && !has('type'));
   const hasTokenRecipients = restricts(values('token-to'));
-  const isZero = (value: string): boolean => limitOf(format, 'value')?.bound?.(value) === 0n;
-  const hasRecipients =
-    restricts(values('to')) ||
-    (hasTokenRecipients && has('value') && values('value').every(isZero));
   return [
-    ...(format === 'eth-typed' || hasRecipients || restricts(values('total')) ? [] : ['coins']),
+    ...(format === 'eth-typed' || restricts(values('total')) ? [] : ['coins']),
     ...(!movesTokens || hasTokenRecipients || restricts(values('token-total')) ? [] : ['tokens']),
   ];
 }

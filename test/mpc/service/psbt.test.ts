@@ -81,8 +81,13 @@ it("lets every holder check the rules, the user's request and its approval", asy
   const [small, other, large] = [paying(1n), paying(2n), paying(1_001n)];
   expect(await verdict(large, evidence(a, large, ['ann']))).toBe('form');
   expect(await verdict(other, evidence(a, small, ['ann']))).toBe('evidence');
+  const messageHash = sha256(reference(small).sighash(2));
+  const blind = { action: 'sign', key, messageHash, path: 'm/0/2' } as const;
+  expect(await verdict(small, signedFor(a, blind, { approvers: ['ann'] }))).toBe('evidence');
   expect(await verdict(small, evidence(a, small))).toBe('approver');
   expect(await verdict(small, evidence(a, small, ['ann']))).toBe('accepted');
+  await expect(sign(a, large, evidence(a, large))).rejects.toThrow('the rule limits it');
+  expect(a.party.refusals.counts()).toMatchObject([{ rule: 'form' }]);
 });
 
 it("applies a user's rule to all inputs before it signs one, and refuses that user a bare hash", async () => {

@@ -233,10 +233,14 @@ describe('a wallet key without limits', () => {
     ['approvals in its rule', false, ruled(OWNED, 'eth-tx:approvals=1')],
     ['approvals for every request', false, { ...OWNED, guard: { approvals: 1 } }],
     ['a required program', false, { ...OWNED, limits: { policyProgram: true } }],
-    ['listed recipients', false, ruled(OWNED, `eth-tx:to=${ADDRESS}`)],
+    ['listed recipients, but unlimited fees', true, ruled(OWNED, `eth-tx:to=${ADDRESS}`)],
     ['a listed token contract', true, ruled(OWNED, `${TOKENS},total=1ether/24h`)],
-    ['listed token recipients', false, ruled(OWNED, `${TOKENS},token-to=${ADDRESS}`)],
-    ['a token total', false, ruled(OWNED, `${TOKENS},token-total=9/24h`)],
+    [
+      'listed token recipients',
+      false,
+      ruled(OWNED, `${TOKENS},token-to=${ADDRESS},total=1ether/24h`),
+    ],
+    ['a token total', false, ruled(OWNED, `${TOKENS},token-total=9/24h,total=1ether/24h`)],
     ['only messages', false, ruled(OWNED, 'eth-message')],
     ['any typed data', true, ruled(OWNED, 'eth-typed')],
     ["the user's total", false, OWNED, { allow: [['w-1', 'eth-tx:total=1ether/24h']] }],
@@ -252,7 +256,11 @@ describe('a wallet key without limits', () => {
     ['raw messages of accounts', true, ruled(SOLANA, 'raw:path=m/0/*')],
     ['to=any', true, ruled(SOLANA, 'sol-tx:to=any')],
     ['a token total, but none for fees', true, ruled(SOLANA, `${SPL},token-total=9/24h`)],
-    ['only tokens to listed recipients', false, ruled(SOLANA, `${SPL},token-to=${MINT}`)],
+    [
+      'only tokens to listed recipients',
+      false,
+      ruled(SOLANA, `${SPL},token-to=${MINT},total=1sol/24h`),
+    ],
     ['another suite', false, { ...OWNED, suite: 'ecdsa-p256' }],
   ])('with %s: %s', (_name, isReported, wallet, shop) => {
     expect(find([wallet], shop)).toHaveLength(Number(isReported));

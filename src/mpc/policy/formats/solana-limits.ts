@@ -84,8 +84,16 @@ function unlistedTokenAccounts(input: LimitInput): readonly string[] {
     .map(({ to }) => to);
 }
 
+/** The owner of a new token account can close it and keep the rent, and so is a recipient too. */
+function unlistedOwners({ fields, valuesOf }: LimitInput): readonly string[] {
+  const listed = [...valuesOf('to'), ...valuesOf('token-to')];
+  return valuesOf('token-to').includes(ANY)
+    ? []
+    : textsOf(fields.funded).filter((owner) => !listed.includes(owner));
+}
+
 export const SOL_TX_LIMITS = limits({
-  to: addresses('recipient', unlistedIn('to')),
+  to: addresses('recipient', (input) => [...unlistedIn('to')(input), ...unlistedOwners(input)]),
   value: orAny(maxAmount('value', 'value', SOL)),
   fee: orAny(maxAmount('fee', 'maximum fee', SOL)),
   total: coinTotal(SOL),
@@ -94,7 +102,10 @@ export const SOL_TX_LIMITS = limits({
     hasDefault: true,
   },
   token: { ...addresses('token', unlistedMints), hasDefault: true },
-  'token-to': addresses('token account', unlistedTokenAccounts),
+  'token-to': addresses('token account', (input) => [
+    ...unlistedTokenAccounts(input),
+    ...unlistedOwners(input),
+  ]),
   'token-amount': orAny(maxTokenAmount),
   'token-total': orAny(tokenTotal),
 });
