@@ -5,6 +5,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
+import { pause } from '../../base/pause.ts';
 import type { Cancel, Env, KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import { type Entry, Ledger } from './ledger.ts';
@@ -73,7 +74,11 @@ export class Replica {
       const until = clock.now() + Math.min(leftMs, expires - clock.wallMs());
       entries.push({ account, id, amount: BigInt(amount), until });
     }
-    for (const entry of entries.sort((a, b) => a.until - b.until)) this.ledger.merge(entry);
+    for (const [i, entry] of entries.sort((a, b) => a.until - b.until).entries()) {
+      this.ledger.merge(entry);
+      // A full ledger takes seconds, for which the event loop must not stall.
+      if ((i + 1) % PAGE_ENTRIES === 0) await pause(clock, 0);
+    }
     this.#dirty.clear();
     this.ledger.expire(clock.now());
   }

@@ -106,9 +106,10 @@ export class Rounds {
       if (peer !== this.#deps.self && !except.includes(peer)) void this.#write(peer, entries, null);
   }
 
-  /** Reads the ledgers of all holders that respond. */
-  async catchUp(key: KeyInfo): Promise<void> {
-    await Promise.all(this.working(key).map((peer) => this.#read(peer, false)));
+  /** Reads the ledgers of these hosts, and returns those that did not respond. */
+  async catchUp(peers: readonly PeerId[]): Promise<readonly PeerId[]> {
+    const responses = await Promise.all(peers.map((peer) => this.#read(peer, false)));
+    return peers.filter((_, i) => responses[i] === undefined);
   }
 
   async #runAll(): Promise<void> {
@@ -136,8 +137,8 @@ export class Rounds {
     const commit = (): Promise<boolean[]> =>
       Promise.all([...tokens].map(([peer, token]) => this.#write(peer, entries, token)));
     for (const peer of quorum) {
-      const token = await this.#read(peer, true);
-      if (token === null) return commit().then(() => false);
+      const token = (await this.#read(peer, true))?.token;
+      if (typeof token !== 'string') return commit().then(() => false);
       tokens.set(peer, token);
     }
     try {
@@ -166,8 +167,8 @@ export class Rounds {
     return key.parties.map(({ peerId }) => peerId).filter((peer) => chosen.includes(peer));
   }
 
-  /** Merges a holder's new entries. Returns the token of its lock, or null. Never rejects. */
-  async #read(peer: PeerId, lock: boolean): Promise<string | null> {
+  /** Merges a holder's new entries. Returns its last response, or undefined on failure. Never rejects. */
+  async #read(peer: PeerId, lock: boolean): Promise<ReadResponse | undefined> {
     const { self, direct, clock } = this.#deps;
     const giveUpAt = clock.now() + 2 * LEASE_MS;
     try {
@@ -180,14 +181,14 @@ export class Rounds {
           : readRpc.call(direct, peer, request, CALL_TIMEOUT_MS));
         if (peer !== self) this.#replica.add(fromWire(response.entries, clock.now()));
         this.#cursors.set(peer, response.cursor);
-        if (response.isEnd && (!lock || response.token !== null)) return response.token;
+        if (response.isEnd && (!lock || response.token !== null)) return response;
         if (clock.now() > giveUpAt) break;
       }
       this.#fail(peer, 'it stayed locked, or sent too many entries');
     } catch (thrown) {
       this.#fail(peer, toBzzzError(thrown).message);
     }
-    return null;
+    return undefined;
   }
 
   /** Returns whether the holder stored the entries under this lock. Never rejects. */

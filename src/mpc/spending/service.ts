@@ -62,11 +62,17 @@ function entriesOf(key: KeyInfo, plan: Plan): readonly Entry[] {
   return plan.entries;
 }
 
+/** Returns the key of the first row that is not before `from`. A row's name starts with its key's ID. */
+async function firstLedger(ledgers: KeyValue, from: string): Promise<KeyId | undefined> {
+  for await (const [row] of ledgers.entries('', from)) return row.split('!')[0] as KeyId;
+  return undefined;
+}
+
 export class Spending {
   readonly #deps: Deps;
-  /** A ledger is loaded when it is first used. */
   readonly #books = new Map<string, Promise<Book>>();
   readonly #replicas = new Set<Replica>();
+  readonly #closing = new AbortController();
   #unsubscribe: Cancel | undefined;
 
   constructor(deps: Deps) {
@@ -90,7 +96,22 @@ export class Spending {
     });
   }
 
+  /**
+   * Loads the stored ledgers, and deletes their expired rows. A round would otherwise wait for one holder
+   * after another to load a long ledger.
+   * @throws DISK_FAILED.
+   */
+  async preload(): Promise<void> {
+    for (let from = ''; !this.#closing.signal.aborted;) {
+      const keyId = await firstLedger(this.#deps.ledgers, from);
+      if (keyId === undefined) return;
+      await (await this.#book(keyId, 'totals')).replica.flush();
+      from = `${keyId}\uffff`;
+    }
+  }
+
   close(): void {
+    this.#closing.abort();
     this.#unsubscribe?.();
     for (const replica of this.#replicas) replica.release();
   }
@@ -134,15 +155,37 @@ export class Spending {
    */
   async check(key: KeyInfo, payment: Payment): Promise<void> {
     const { replica, rounds } = await this.#book(key.keyId, 'totals');
-    await rounds.catchUp(key);
+    await rounds.catchUp(rounds.working(key));
     entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now()));
   }
 
   /** Returns the amount that counts toward each total, according to the holders that respond. */
   async spent(key: KeyInfo, totals: readonly Total[]): Promise<readonly bigint[]> {
     const { replica, rounds } = await this.#book(key.keyId, 'totals');
-    await rounds.catchUp(key);
+    await rounds.catchUp(rounds.working(key));
     return totals.map(({ account }) => replica.ledger.spent(account, this.#deps.clock.now()));
+  }
+
+  /**
+   * Copies the ledgers of a key's current and previous holders after a reshare. Without this, a majority of
+   * the new holders could lack a payment. A host refuses until it has learned of the reshare.
+   * @throws DISK_FAILED.
+   */
+  async inherit(key: KeyInfo, previous: KeyInfo): Promise<void> {
+    const { clock, direct, log } = this.#deps;
+    const { signal } = this.#closing;
+    const { replica, rounds } = await this.#book(key.keyId, 'totals');
+    const holders = new Set([...key.parties, ...previous.parties].map(({ peerId }) => peerId));
+    const giveUpAt = clock.now() + MINUTE_MS;
+    let peers: readonly PeerId[] = direct.connected().filter((peer) => holders.has(peer));
+    for (let waitMs = RETRY_MS; !signal.aborted; waitMs *= 2) {
+      peers = await rounds.catchUp(peers);
+      await replica.flush();
+      if (peers.length === 0) return;
+      if (clock.now() > giveUpAt)
+        return log.warn({ key: key.name, peers }, "could not copy a key's totals from some hosts");
+      await pause(clock, waitMs, signal);
+    }
   }
 
   /**

@@ -1,29 +1,17 @@
 /** Tests totals, approvals in rules and the rate limit on a cluster of three holders. */
 import { expect, it, onTestFinished } from 'vitest';
-import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
+import { sha256 } from '../../../src/base/bytes.ts';
 import { writeRpc } from '../../../src/mpc/spending/wire.ts';
-import { forever, type TestNode } from './cluster.ts';
-import { converged, entryAt, KeyFixture, key } from './key-fixture.ts';
+import { FEE, solanaTransfer } from '../../support/solana-transfer.ts';
+import { forever, type TestNode, until } from './cluster.ts';
+import { converged, entryAt, idsOf, KeyFixture, key } from './key-fixture.ts';
 import { plan, propose, signedFor, start as startUsers } from './users-fixture.ts';
 
-const FEE = 5_000;
 const TEN = `total=${10 * FEE}lamports/24h`;
 
 /** A transfer that costs `units` times the fee, including the fee. */
-function transfer(node: TestNode, serial: number, units = 1): Uint8Array {
-  const data = Buffer.alloc(12, 0);
-  data.writeUInt32LE(2);
-  data.writeBigUInt64LE(BigInt((units - 1) * FEE), 4);
-  const accounts = [entryAt(node).key.groupKey, Buffer.alloc(32, 7), Buffer.alloc(32)];
-  const blockhash = sha256(utf8Bytes(String(serial)));
-  return Buffer.concat([
-    Buffer.of(1, 0, 1, 3),
-    ...accounts,
-    blockhash,
-    Buffer.of(1, 2, 2, 0, 1, 12),
-    data,
-  ]);
-}
+const transfer = (node: TestNode, serial: number, units = 1) =>
+  solanaTransfer(entryAt(node).key.groupKey, serial, units * FEE);
 
 const outcome = (signing: Promise<unknown>) =>
   signing.then(
@@ -157,4 +145,15 @@ it('counts the rate limit for all hosts together', async () => {
     Array.from({ length: 12 }, (_, i) => pay([a, b, c][i % 3]!, i, 1, { timeoutMs: 10_000 })),
   );
   expect(all.toSorted()).toEqual([...Array(8).fill('rate'), ...Array(4).fill('signed')]);
+});
+
+it('S8: hands the count over to new holders, which need no payment for that', async () => {
+  const { fixture, cluster } = await start(undefined, 5);
+  const [a, b, c, d, e] = fixture.nodes;
+  expect(await pay(a, 1, 6)).toBe('signed');
+  await c.party.changeKey({ key, participants: idsOf([c, d, e]) }, forever());
+  const hasStored = ({ disk }: TestNode) => disk.keys().some((row) => row.includes('ledgers'));
+  await until('the new holders have the payment', () => [d, e].every(hasStored));
+  for (const node of [a, b, c]) await cluster.kill(node);
+  expect([await pay(d, 2, 5), await pay(e, 3, 4)]).toEqual(['total', 'signed']);
 });
