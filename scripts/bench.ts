@@ -58,6 +58,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     'slow-host': { summary: 'Failures and latency while one of three hosts is slow' },
     snapshot: { summary: 'Time and memory for saving, verifying and restoring a snapshot' },
     soak: { summary: 'Mixed requests over a long period, with restarts and faults' },
+    spending: { summary: 'CPU time of payments under a total, and of large PSBTs' },
     'store-verify': { summary: 'Verifying a large database' },
     'store-size': { summary: 'Scaling with the number of stored signatures' },
     streams: { summary: 'Event loop delay during a flood of streams, against plain libp2p' },
