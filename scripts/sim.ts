@@ -41,6 +41,10 @@ Options:
       file: 'sessions/run.ts',
       summary: 'Key generation, signing, resharing and repair; --ecdsa selects ECDSA keys',
     },
+    spending: {
+      file: 'spending/run.ts',
+      summary: 'Bursts of payments under a total, with faults and a lying holder',
+    },
     versions: { file: 'versions/run.ts', summary: 'Replication of file versions' },
   },
 };

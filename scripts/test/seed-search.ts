@@ -36,6 +36,7 @@ export const SEARCHES: readonly Search[] = [
   { simulator: 'roster', batch: 400 },
   { simulator: 'sessions', batch: 200 },
   { simulator: 'sessions', batch: 200, flags: ['--ecdsa'] },
+  { simulator: 'spending', batch: 20 },
   { simulator: 'versions', batch: 200, range: LOW },
   { simulator: 'versions', batch: 200, range: HIGH },
 ];

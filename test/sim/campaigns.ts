@@ -44,7 +44,15 @@ export function hardeningHolds({ from, seeds }: Seeds): void {
 }
 
 type Simulated =
-  'access' | 'ca' | 'keys' | 'lifecycle' | 'messages' | 'roster' | 'sessions' | 'versions';
+  | 'access'
+  | 'ca'
+  | 'keys'
+  | 'lifecycle'
+  | 'messages'
+  | 'roster'
+  | 'sessions'
+  | 'spending'
+  | 'versions';
 
 export interface Ended {
   readonly code: number | null;

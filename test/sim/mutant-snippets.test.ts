@@ -16,6 +16,7 @@ import { ROSTER_MUTANTS } from './roster/mutants.ts';
 import { ECDSA_MUTANTS } from './sessions/ecdsa/mutants.ts';
 import { ITEM_MUTANTS } from './sessions/groups/mutants.ts';
 import { SESSION_MUTANTS } from './sessions/mutants.ts';
+import { SPENDING_MUTANTS } from './spending/mutants.ts';
 import { VERSION_MUTANTS } from './versions/mutants.ts';
 
 const EDITS: readonly Edit[] = [
@@ -23,7 +24,7 @@ const EDITS: readonly Edit[] = [
   ...ROSTER_MUTANTS,
   ...MESSAGE_MUTANTS,
   ...PROBE_EDITS,
-  ...ITEM_MUTANTS.flatMap(({ edits }) => edits),
+  ...[...ITEM_MUTANTS, ...SPENDING_MUTANTS].flatMap(({ edits }) => edits),
   ...ACCESS_MUTANTS.map(({ edit }) => edit),
   ...[MUTANTS, LIFECYCLE_MUTANTS, SESSION_MUTANTS, ECDSA_MUTANTS, VERSION_MUTANTS, BLACKBOX_MUTANTS]
     .flat()

@@ -22,6 +22,7 @@ export const INVARIANTS = [
   'S5',
   'S6',
   'S7',
+  'S8',
   'N1',
   'N2',
   'N4',

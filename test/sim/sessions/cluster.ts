@@ -2,13 +2,13 @@
  * A deterministic cluster of party services, with virtual time, hosts, a network and a trace. The
  * session and lifecycle simulators extend it with their own faults and checks.
  */
-import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
+import type { ClusterId, Epoch, PeerId, Term } from '../../../src/base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Random, Signer } from '../../../src/base/ports.ts';
 import type { AnnouncedParty } from '../../../src/mpc/pool.ts';
 import { ageSealer, type Sealer } from '../../../src/mpc/protection/seal.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
-import type { RosterView } from '../../../src/roster/types.ts';
+import type { Member, RosterView } from '../../../src/roster/types.ts';
 import type { Suites } from '../../../src/threshold/types.ts';
 import { testSigner } from '../../support/world.ts';
 import type { Disk } from '../disk.ts';
@@ -174,6 +174,31 @@ export abstract class Cluster {
     if (!this.traces) return;
     this.lines.push(`${this.now.toFixed(1).padStart(9)} ${(host?.name ?? '').padEnd(3)} ${text}`);
   }
+}
+
+/** Returns a roster that has these members and never changes. */
+export function fixedRoster(clusterId: ClusterId, signers: readonly Signer[]): RosterView {
+  const peers = signers.map(({ peerId }) => peerId);
+  const members = new Map(
+    peers.map((peerId): [PeerId, Member] => [
+      peerId,
+      { peerId, role: 'persistent', voter: false, noVoter: false, since: 0 as Epoch },
+    ]),
+  );
+  return {
+    clusterId,
+    clusterName: 'lab',
+    tag: 'lab',
+    founder: peers[0] as PeerId,
+    epoch: 1 as Epoch,
+    term: 0 as Term,
+    head: new Uint8Array(32),
+    members,
+    voters: [],
+    recoveries: [],
+    formerMembers: new Map(),
+    statusOf: (peer) => (members.has(peer) ? 'member' : 'stranger'),
+  };
 }
 
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));

@@ -5,9 +5,10 @@
 
 import { Disk } from '../disk.ts';
 import { pickWeighted } from '../random.ts';
+import type { Cluster } from './cluster.ts';
 import { scheduleBursts } from './groups/bursts.ts';
 import type { Host } from './host.ts';
-import type { Fault } from './plan.ts';
+import type { Fault, Plan } from './plan.ts';
 import type { Process } from './process.ts';
 import {
   messageOf,
@@ -129,9 +130,32 @@ function randomRepair(world: World): void {
 
 function injectFault(world: World, fault: Fault): void {
   if (world.peaceful) return;
-  const { rng, list, net } = world;
-  const target = rng.pick(list);
+  const target = world.rng.pick(world.list);
   world.trace(undefined, `fault: ${fault} (${target.name})`);
+  switch (fault) {
+    case 'cancel': {
+      const call = world.requests.at(-1);
+      if (call?.response === undefined) call?.abort.abort();
+      return;
+    }
+    case 'restore':
+      restore(world);
+      return;
+    case 'clone':
+      cloneHost(world);
+      return;
+    default:
+      strike(world, fault, target);
+  }
+}
+
+/** The faults of a process, a disk or the network that end by themselves. */
+export type PassingFault = Exclude<Fault, 'cancel' | 'restore' | 'clone'>;
+
+type Struck = Cluster & { readonly plan: Pick<Plan, 'notice'> };
+
+export function strike(world: Struck, fault: PassingFault, target: Host): void {
+  const { rng, list, net } = world;
   switch (fault) {
     case 'crash':
     case 'power':
@@ -167,21 +191,10 @@ function injectFault(world: World, fault: Fault): void {
     case 'replay':
       for (let i = 0; i < 10 && net.frames.length > 0; i++) net.replay(rng.pick(net.frames));
       return;
-    case 'cancel': {
-      const call = world.requests.at(-1);
-      if (call?.response === undefined) call?.abort.abort();
-      return;
-    }
-    case 'restore':
-      restore(world);
-      return;
-    case 'clone':
-      cloneHost(world);
-      return;
   }
 }
 
-function cut(world: World, shouldCut: (from: number, to: number) => boolean): void {
+function cut(world: Struck, shouldCut: (from: number, to: number) => boolean): void {
   const { rng, plan, net } = world;
   net.cut(shouldCut, rng.chance(plan.notice));
   world.at(rng.exponential(800), () => net.heal());

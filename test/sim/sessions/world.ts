@@ -3,19 +3,19 @@
  * one seed's plan, and the checkers that observe it.
  */
 
-import type { Epoch, PeerId, Term } from '../../../src/base/brands.ts';
+import type { PeerId } from '../../../src/base/brands.ts';
 import {
   openMessage,
   type SigningMessage,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
-import type { Member, RosterView } from '../../../src/roster/types.ts';
+import type { RosterView } from '../../../src/roster/types.ts';
 import type { Suites } from '../../../src/threshold/types.ts';
 import { Disk } from '../disk.ts';
 import { createRng } from '../random.ts';
 import { Checker } from './checker.ts';
-import { Cluster, type Outgoing, SIGNERS } from './cluster.ts';
+import { Cluster, fixedRoster, type Outgoing, SIGNERS } from './cluster.ts';
 import { EcdsaObserver } from './ecdsa/observer.ts';
 import { openEnvelope } from './envelope.ts';
 import { ItemLedger } from './groups/ledger.ts';
@@ -74,7 +74,7 @@ export class World extends Cluster {
     this.suites = suitesWith(suite);
     this.#liars = suitesWith(lying(suite));
     const signers = SIGNERS.slice(0, this.plan.hosts);
-    this.roster = this.#rosterOf(signers.map(({ peerId }) => peerId));
+    this.roster = fixedRoster(this.clusterId, signers);
     for (const signer of signers) this.addHost(signer, new Disk());
   }
 
@@ -166,28 +166,5 @@ export class World extends Cluster {
     this.net.loss = 0;
     for (const host of this.list) host.disk.full = false;
     this.net.heal();
-  }
-
-  #rosterOf(peers: readonly PeerId[]): RosterView {
-    const members = new Map(
-      peers.map((peerId): [PeerId, Member] => [
-        peerId,
-        { peerId, role: 'persistent', voter: false, noVoter: false, since: 0 as Epoch },
-      ]),
-    );
-    return {
-      clusterId: this.clusterId,
-      clusterName: 'lab',
-      tag: 'lab',
-      founder: peers[0] as PeerId,
-      epoch: 1 as Epoch,
-      term: 0 as Term,
-      head: new Uint8Array(32),
-      members,
-      voters: [],
-      recoveries: [],
-      formerMembers: new Map(),
-      statusOf: (peer) => (members.has(peer) ? 'member' : 'stranger'),
-    };
   }
 }

@@ -1,0 +1,51 @@
+/** Mutation tests for the spending simulator. Each mutant must make it report a violation of S8. */
+import type { SessionMutant } from '../sessions/mutants.ts';
+
+const mutant = (
+  name: string,
+  seed: number,
+  [file, snippet, replacement]: readonly [string, string, string],
+): SessionMutant => ({
+  name,
+  edits: [{ file: `src/mpc/spending/${file}`, snippet, replacement }],
+  expects: ['S8'],
+  seed,
+});
+
+export const SPENDING_MUTANTS: readonly SessionMutant[] = [
+  mutant('a holder gives its lock to several requesters', 14, [
+    'replica.ts',
+    'const lease = lock ? await this.#acquire(from) : undefined;',
+    "const lease = lock ? (this.#lease ??= { token: 'x', cancelTimer() {} }) : undefined;",
+  ]),
+  mutant('a write does not check the lock', 122, [
+    'replica.ts',
+    'return { wasLocked };',
+    'return { wasLocked: true };',
+  ]),
+  mutant('a minority of the holders is a quorum', 6, [
+    'rounds.ts',
+    'Math.floor(parties.length / 2) + 1',
+    'Math.floor(parties.length / 2)',
+  ]),
+  mutant("a holder confirms a requester's entries before they are on disk", 234, [
+    'replica.ts',
+    'await this.flush();\n    return',
+    'return',
+  ]),
+  mutant('a holder does not count what it signs', 3, [
+    'service.ts',
+    'replica.add(entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now())));',
+    '',
+  ]),
+  mutant('a holder uses its share before the payment is on disk', 7, [
+    'service.ts',
+    'this.#deps.clock.now())));\n    await replica.flush();',
+    'this.#deps.clock.now())));',
+  ]),
+  mutant("a liar's entry replaces a larger one", 3, [
+    'ledger.ts',
+    'const known = this.#rows.get(entryKey({ account, id }));',
+    'const known = this.#rows.get(entryKey({ account, id }));\nif (known && amount < known.amount) this.#sums.set(account, this.#sums.get(account) + amount - known.amount), (known.amount = amount);',
+  ]),
+];
