@@ -22,7 +22,7 @@ import { connect, readTokens } from '../src/daemon/connector.ts';
 import type { KeyView } from '../src/mpc/api/responses.ts';
 import { parseRule } from '../src/mpc/policy/formats/rule-text.ts';
 import { totalsOf } from '../src/mpc/policy/rule-sets.ts';
-import { Replica } from '../src/mpc/spending/replica.ts';
+import { Capacity, Replica } from '../src/mpc/spending/replica.ts';
 import { dataDirPaths } from '../src/storage/datadir.ts';
 import { openStore } from '../src/storage/store.ts';
 import { systemClock, systemRandom } from '../src/system/system.ts';
@@ -114,7 +114,9 @@ async function untilQuiet(nodes: Cluster['nodes']): Promise<void> {
 async function fillLedger(cluster: Cluster): Promise<void> {
   const { keyId } = await cluster.founder.get<KeyView>('/v1/keys/total');
   const env = { clock: systemClock, random: systemRandom };
-  const payments = totalsOf(parseRule(TOTAL_RULE), undefined).flatMap(({ account, periodMs }) =>
+  const totals = totalsOf(parseRule(TOTAL_RULE), undefined);
+  const periods = new Map(totals.map(({ account, periodMs }) => [account, periodMs]));
+  const payments = totals.flatMap(({ account, periodMs }) =>
     Array.from({ length: entries }, (_, i) => ({
       account,
       id: randomBytes(32).toHex(),
@@ -125,7 +127,12 @@ async function fillLedger(cluster: Cluster): Promise<void> {
   await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
   for (const { dataDir } of cluster.nodes) {
     const store = await openStore(dataDirPaths(dataDir).db, 'existing');
-    const replica = new Replica(env, store.root.sub('ledgers').sub(keyId));
+    const replica = new Replica(
+      env,
+      store.root.sub('ledgers').sub(keyId),
+      () => periods,
+      new Capacity(),
+    );
     replica.add(payments);
     await replica.flush();
     await store.close();

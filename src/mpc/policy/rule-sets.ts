@@ -5,7 +5,9 @@
  */
 import { findUser, signingRulesOf } from '../../access/permissions.ts';
 import type { AccessList } from '../../access/types.ts';
+import type { KeyId } from '../../base/brands.ts';
 import { taggedHashHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { FormatRule, KeyInfo } from '../types.ts';
 import { ANY, approvalsOf, type Measure, parseTotal, valuesOf } from './formats/limit.ts';
@@ -50,23 +52,19 @@ export interface Payment {
 const STATEFUL = /[:,]\s*(?:approvals|(?:token-)?total)\s*=/;
 
 /**
- * Returns the rule sets that have approvals or totals.
- * @param users the users whose rules apply.
+ * Returns the key's rules and the user's, but only those sets that have approvals or totals.
  * @throws BAD_REQUEST if this version cannot read a user's rule.
  */
 export function ruleSetsOf(
-  { keyId, allow = [] }: Pick<KeyInfo, 'keyId' | 'allow'>,
+  { keyId, allow }: Pick<KeyInfo, 'keyId' | 'allow'>,
   list: AccessList | undefined,
-  ...users: readonly (string | undefined)[]
+  name: string | undefined,
 ): readonly RuleSet[] {
-  const ofUser = (name: string | undefined): readonly RuleSet[] => {
-    const user = list && name !== undefined ? findUser(list, name) : undefined;
-    if (!list || !user) return [];
-    const texts = signingRulesOf(list, user, keyId);
-    if (!texts.some((text) => STATEFUL.test(text))) return [];
-    return [{ user: user.name, rules: texts.map((text) => parseRule(text)) }];
-  };
-  return [...(isStateful(allow) ? [{ rules: allow }] : []), ...users.flatMap(ofUser)];
+  const ofKey = allow && isStateful(allow) ? [{ rules: allow }] : [];
+  const user = list && name !== undefined ? findUser(list, name) : undefined;
+  const texts = list && user ? signingRulesOf(list, user, keyId) : [];
+  if (!texts.some((text) => STATEFUL.test(text))) return ofKey;
+  return [...ofKey, { user: name, rules: texts.map((text) => parseRule(text)) }];
 }
 
 const isStateful = memoizeWeak((rules: readonly FormatRule[]): boolean =>
@@ -84,6 +82,30 @@ export function totalsOf(rule: FormatRule, user: string | undefined): readonly T
     const account = taggedHashHex('bzzz/spending/account/1', ...parts).slice(0, 32);
     return [{ account, user, rule, text: `${name}=${value}`, measure, ...total }];
   });
+}
+
+const usersByKey = memoizeWeak((list: AccessList): ReadonlyMap<KeyId | undefined, Set<string>> => {
+  const [ids, users] = [new Map(list.keys), new Map<KeyId | undefined, Set<string>>()];
+  for (const { name, allow } of list.users)
+    for (const [key] of allow) users.getOrInsertComputed(ids.get(key), () => new Set()).add(name);
+  return users;
+});
+
+/** Returns the totals of a key and of all its users. */
+export function allTotals(key: KeyInfo, list: AccessList | undefined): readonly Total[] {
+  const ofSets = (sets: readonly RuleSet[]): readonly Total[] =>
+    sets.flatMap(({ user, rules }) => rules.flatMap((rule) => totalsOf(rule, user)));
+  const ofUser = (name: string): readonly Total[] => {
+    try {
+      return ofSets(ruleSetsOf({ keyId: key.keyId }, list, name));
+    } catch (thrown) {
+      // A user with a rule that this version cannot read can sign nothing here.
+      if (thrown instanceof BzzzError) return [];
+      throw thrown;
+    }
+  };
+  const users = (list && usersByKey(list).get(key.keyId)) ?? [];
+  return [...ofSets(ruleSetsOf(key, undefined, undefined)), ...[...users].flatMap(ofUser)];
 }
 
 const matching = (

@@ -4,8 +4,6 @@
  * synchronous. All times are on this host's monotonic clock.
  * @module
  */
-import { BzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import type { Charge, Payment } from '../policy/rule-sets.ts';
 
 export interface Entry {
@@ -36,8 +34,7 @@ export type Plan =
  */
 const DRIFT_MS = 5_000;
 
-const entryKey = ({ account, id }: Pick<Entry, 'account' | 'id'>): string =>
-  `${account}/${id}`;
+const entryKey = ({ account, id }: Pick<Entry, 'account' | 'id'>): string => `${account}/${id}`;
 
 /** Binary search for the first row that passes a test, which all later rows must pass too. */
 function firstIndex(rows: readonly Row[], test: (row: Row) => boolean): number {
@@ -53,19 +50,23 @@ function firstIndex(rows: readonly Row[], test: (row: Row) => boolean): number {
 export class Ledger {
   readonly #rows = new Map<string, Row>();
   readonly #sums = new Map<string, bigint>();
-  readonly #byExpiry: Row[] = [];
+  #byExpiry: Row[] = [];
   /** By serial. It also has rows that were replaced or have expired, until it is compacted. */
   #log: Row[] = [];
   #serial = 0;
-  readonly #onChange: (key: string) => void;
+  readonly #onChange: (key: string, growth: number) => void;
 
-  /** @param onChange is called with the key of each entry that is added, changed or removed. */
-  constructor(onChange: (key: string) => void = () => {}) {
+  /** @param onChange is called for each entry that is added (1) or removed (-1). A change is both. */
+  constructor(onChange: (key: string, growth: number) => void = () => {}) {
     this.#onChange = onChange;
   }
 
   get(key: string): Entry | undefined {
     return this.#rows.get(key);
+  }
+
+  get size(): number {
+    return this.#rows.size;
   }
 
   /** The position of the latest change in the log. */
@@ -84,16 +85,9 @@ export class Ledger {
     return this.#sums.get(account) ?? 0n;
   }
 
-  /**
-   * Adds an entry. Of two entries for one payment, the larger amount and the later expiry count.
-   * @throws BUSY if the ledger is full.
-   */
+  /** Adds an entry. Of two entries for one payment, the larger amount and the later expiry count. */
   merge({ account, id, amount, until }: Entry): void {
     const known = this.#rows.get(entryKey({ account, id }));
-    if (known === undefined && this.#rows.size >= LIMITS.ledgerEntries)
-      throw new BzzzError('BUSY', `the key's totals have ${LIMITS.ledgerEntries} payments`, {
-        hint: 'use a shorter period, or spread the payments over several keys',
-      });
     if (known && amount <= known.amount && until <= known.until + DRIFT_MS) return;
     const row = {
       account,
@@ -112,7 +106,7 @@ export class Ledger {
     this.#log.push(row);
     this.#rows.set(entryKey(row), row);
     this.#sums.set(account, (this.#sums.get(account) ?? 0n) + row.amount);
-    this.#onChange(entryKey(row));
+    this.#onChange(entryKey(row), 1);
   }
 
   /**
@@ -163,6 +157,13 @@ export class Ledger {
       this.#log = this.#log.filter((row) => this.#isCurrent(row));
   }
 
+  /** Removes the entries of all other accounts. */
+  retain(accounts: { has(account: string): boolean }): void {
+    if (this.#sums.keys().every((account) => accounts.has(account))) return;
+    for (const row of this.#byExpiry) if (!accounts.has(row.account)) this.#remove(row);
+    this.#byExpiry = this.#byExpiry.filter((row) => this.#isCurrent(row));
+  }
+
   #isCurrent(row: Row): boolean {
     return this.#rows.get(entryKey(row)) === row;
   }
@@ -172,6 +173,6 @@ export class Ledger {
     if (sum === 0n) this.#sums.delete(row.account);
     else this.#sums.set(row.account, sum);
     this.#rows.delete(entryKey(row));
-    this.#onChange(entryKey(row));
+    this.#onChange(entryKey(row), -1);
   }
 }

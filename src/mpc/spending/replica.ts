@@ -5,6 +5,8 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Env, KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
@@ -36,8 +38,44 @@ interface Lease {
   readonly cancelTimer: Cancel;
 }
 
+export const otherRules = (): BzzzError =>
+  new BzzzError('BUSY', "the key's limits are changing", { hint: 'try again' });
+
+/** The memory that the ledgers of one kind share. */
+export class Capacity {
+  readonly replicas = new Set<Replica>();
+  used = 0;
+
+  /**
+   * A ledger may grow while it is smaller than the free space, so one key leaves room for others. The
+   * entries of former rules are kept until there is no room, in case such a rule comes back.
+   * @throws BUSY.
+   */
+  check(ledger: Ledger, now: number): void {
+    const hasRoom = (): boolean => ledger.size < LIMITS.ledgerEntries - this.used;
+    if (hasRoom()) return;
+    for (const replica of this.replicas) {
+      replica.ledger.expire(now);
+      replica.ledger.retain(replica.periods());
+    }
+    if (hasRoom()) return;
+    throw new BzzzError(
+      'BUSY',
+      `this host cannot count more than ${ledger.size} payments of the key`,
+      {
+        hint: "shorten the period of the key's totals",
+      },
+    );
+  }
+}
+
+/** The period of each account that the current rules have. */
+export type Periods = ReadonlyMap<string, number>;
+
 export class Replica {
   readonly ledger: Ledger;
+  readonly periods: () => Periods;
+  readonly #capacity: Capacity;
   readonly #env: Pick<Env, 'clock' | 'random'>;
   readonly #kv: KeyValue | undefined;
   readonly #log: string;
@@ -48,11 +86,21 @@ export class Replica {
   readonly #writes = new Set<Promise<void>>();
 
   /** @param kv without it, the ledger exists only in memory. */
-  constructor(env: Pick<Env, 'clock' | 'random'>, kv: KeyValue | undefined) {
+  constructor(
+    env: Pick<Env, 'clock' | 'random'>,
+    kv: KeyValue | undefined,
+    periods: () => Periods,
+    capacity: Capacity,
+  ) {
+    this.periods = periods;
+    this.#capacity = capacity;
     this.#env = env;
     this.#kv = kv;
     this.#log = this.#newToken();
-    this.ledger = new Ledger((key) => kv && this.#dirty.add(key));
+    this.ledger = new Ledger((key, growth) => {
+      capacity.used += growth;
+      if (kv) this.#dirty.add(key);
+    });
   }
 
   /** The position after the last entry. */
@@ -83,10 +131,22 @@ export class Replica {
     this.ledger.expire(clock.now());
   }
 
-  /** @throws BUSY if the ledger is full. */
-  add(entries: readonly Entry[]): void {
-    this.ledger.expire(this.#env.clock.now());
-    for (const entry of entries) this.ledger.merge(entry);
+  /**
+   * Adds the entries that belong to the current rules, each for at most its period. A lying host can
+   * therefore leave nothing behind that a change of the rules would not undo.
+   * @returns whether it has added all.
+   * @throws BUSY if the ledger is full.
+   */
+  add(entries: readonly Entry[]): boolean {
+    const [now, periods] = [this.#env.clock.now(), this.periods()];
+    const known = entries.filter(({ account }) => periods.has(account));
+    this.ledger.expire(now);
+    if (known.length > 0) this.#capacity.check(this.ledger, now);
+    for (const entry of known) {
+      const until = Math.min(entry.until, now + (periods.get(entry.account) ?? 0));
+      this.ledger.merge({ ...entry, until });
+    }
+    return known.length === entries.length;
   }
 
   /**
@@ -132,7 +192,7 @@ export class Replica {
   async write(from: PeerId, { entries, token }: WriteRequest): Promise<WriteResponse> {
     const wasLocked = token === this.#lease?.token;
     if (wasLocked) this.release(from);
-    this.add(fromWire(entries, this.#env.clock.now()));
+    if (!this.add(fromWire(entries, this.#env.clock.now()))) throw otherRules();
     await this.flush();
     return { wasLocked };
   }

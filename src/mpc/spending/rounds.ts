@@ -13,7 +13,7 @@ import { type PeerSpeed, slowLast } from '../../base/slow-peers.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { KeyInfo } from '../types.ts';
 import type { Entry } from './ledger.ts';
-import { LEASE_MS, type Replica } from './replica.ts';
+import { LEASE_MS, type Periods, type Replica } from './replica.ts';
 import {
   type Cursor,
   fromWire,
@@ -42,7 +42,7 @@ const AVOID_MS = 10_000;
 /** A request has a few entries, and those of a round must fit in one message. */
 const ROUND_ENTRIES = PAGE_ENTRIES / 2;
 /** More than the log of an honest holder can have. */
-const MAX_PAGES = (4 * LIMITS.ledgerEntries) / PAGE_ENTRIES;
+const MAX_PAGES = (2 * LIMITS.ledgerEntries) / PAGE_ENTRIES;
 
 const START: Cursor = { log: '', position: 0 };
 
@@ -59,7 +59,7 @@ export class Rounds {
   readonly #deps: RoundDeps;
   readonly #replica: Replica;
   readonly #name: { readonly keyId: KeyId; readonly kind: LedgerKind };
-  readonly #cursors = new Map<PeerId, Cursor>();
+  readonly #cursors = new Map<PeerId, { readonly cursor: Cursor; readonly periods: Periods }>();
   readonly #failedAt = new Map<PeerId, number>();
   readonly #waiting = new Set<Waiting>();
   #isRunning = false;
@@ -173,14 +173,18 @@ export class Rounds {
     const giveUpAt = clock.now() + 2 * LEASE_MS;
     try {
       for (let pages = 0; pages < MAX_PAGES; pages++) {
+        const periods = this.#replica.periods();
         // This host needs none of its own entries.
-        const cursor = peer === self ? this.#replica.end : (this.#cursors.get(peer) ?? START);
+        const cursor = peer === self ? this.#replica.end : this.#cursorOf(peer, periods);
         const request = { ...this.#name, cursor, lock };
         const response: ReadResponse = await (peer === self
           ? this.#replica.read(self, request)
           : readRpc.call(direct, peer, request, CALL_TIMEOUT_MS));
-        if (peer !== self) this.#replica.add(fromWire(response.entries, clock.now()));
-        this.#cursors.set(peer, response.cursor);
+        this.#replica.add(fromWire(response.entries, clock.now()));
+        // If the rules have changed meanwhile, entries may have been skipped.
+        if (periods !== this.#replica.periods()) continue;
+        this.#cursors.set(peer, { cursor: response.cursor, periods });
+        if (!lock) this.#failedAt.delete(peer);
         if (response.isEnd && (!lock || response.token !== null)) return response;
         if (clock.now() > giveUpAt) break;
       }
@@ -191,13 +195,20 @@ export class Rounds {
     return undefined;
   }
 
+  /** Entries of unknown accounts were skipped, so a new account needs the whole log again. */
+  #cursorOf(peer: PeerId, current: Periods): Cursor {
+    const { cursor = START, periods = current } = this.#cursors.get(peer) ?? {};
+    const isValid = periods === current || current.keys().every((account) => periods.has(account));
+    return isValid ? cursor : START;
+  }
+
   /** Returns whether the holder stored the entries under this lock. Never rejects. */
   async #write(peer: PeerId, entries: readonly Entry[], token: string | null): Promise<boolean> {
     const { self, direct, clock } = this.#deps;
     const request = { ...this.#name, entries: toWire(entries, clock.now()), token };
     try {
       const { wasLocked } = await (peer === self
-        ? this.#replica.write(self, { ...request, entries: [] })
+        ? this.#replica.write(self, request)
         : writeRpc.call(direct, peer, request, CALL_TIMEOUT_MS));
       if (token !== null && !wasLocked) this.#fail(peer, 'its lock had expired');
       return wasLocked;

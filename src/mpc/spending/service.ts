@@ -3,24 +3,28 @@
  * and its guarantees.
  * @module
  */
+import type { AccessLists } from '../../access/replication/service.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { memoizeLast } from '../../base/memoize.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, KeyValue } from '../../base/ports.ts';
 import type { RosterView } from '../../roster/types.ts';
+import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import { checkMember, checkRequester } from '../policy/policy.ts';
-import type { Payment, Total } from '../policy/rule-sets.ts';
+import { allTotals, type Payment, type Total } from '../policy/rule-sets.ts';
 import { refusalHint, tooFewHolders } from '../request-errors.ts';
 import type { KeyInfo } from '../types.ts';
 import type { Entry, Excess, Plan } from './ledger.ts';
-import { Replica } from './replica.ts';
+import { Capacity, otherRules, type Periods, Replica } from './replica.ts';
 import { majorityOf, type RoundDeps, Rounds } from './rounds.ts';
 import { type LedgerKind, readRpc, writeRpc } from './wire.ts';
 
 interface Deps extends RoundDeps {
   readonly ledgers: KeyValue;
-  readonly keyring: Pick<Keyring, 'get'>;
+  readonly keyring: Pick<Keyring, 'get' | 'byId'>;
+  readonly access?: { readonly lists: Pick<AccessLists, 'current'> };
   readonly roster: () => RosterView;
 }
 
@@ -71,7 +75,7 @@ async function firstLedger(ledgers: KeyValue, from: string): Promise<KeyId | und
 export class Spending {
   readonly #deps: Deps;
   readonly #books = new Map<string, Promise<Book>>();
-  readonly #replicas = new Set<Replica>();
+  readonly #capacities = { totals: new Capacity(), rate: new Capacity() };
   readonly #closing = new AbortController();
   #unsubscribe: Cancel | undefined;
 
@@ -80,7 +84,11 @@ export class Spending {
   }
 
   get timers(): number {
-    return [...this.#replicas].filter(({ isLocked }) => isLocked).length;
+    return this.#replicas.filter(({ isLocked }) => isLocked).length;
+  }
+
+  get #replicas(): readonly Replica[] {
+    return Object.values(this.#capacities).flatMap(({ replicas }) => [...replicas]);
   }
 
   start(): void {
@@ -145,7 +153,8 @@ export class Spending {
    */
   async charge(key: KeyInfo, payment: Payment): Promise<void> {
     const { replica } = await this.#book(key.keyId, 'totals');
-    replica.add(entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now())));
+    const entries = entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now()));
+    if (!replica.add(entries)) throw otherRules();
     await replica.flush();
   }
 
@@ -167,23 +176,42 @@ export class Spending {
   }
 
   /**
-   * Copies the ledgers of a key's current and previous holders after a reshare. Without this, a majority of
-   * the new holders could lack a payment. A host refuses until it has learned of the reshare.
+   * Anti-entropy: copies the ledgers of the other holders, and of those before the latest reshare. A holder
+   * that only signs would otherwise never get the payments that it has missed or lost, and a later
+   * majority could lack them. A peer refuses until it has started and knows this host as a holder.
+   * @param from by default, all connected hosts.
    * @throws DISK_FAILED.
    */
-  async inherit(key: KeyInfo, previous: KeyInfo): Promise<void> {
-    const { clock, direct, log } = this.#deps;
+  async catchUp(entries: readonly KeyEntry[], from?: PeerId): Promise<void> {
+    const { clock, direct, log, self } = this.#deps;
     const { signal } = this.#closing;
-    const { replica, rounds } = await this.#book(key.keyId, 'totals');
-    const holders = new Set([...key.parties, ...previous.parties].map(({ peerId }) => peerId));
-    const giveUpAt = clock.now() + MINUTE_MS;
-    let peers: readonly PeerId[] = direct.connected().filter((peer) => holders.has(peer));
-    for (let waitMs = RETRY_MS; !signal.aborted; waitMs *= 2) {
-      peers = await rounds.catchUp(peers);
-      await replica.flush();
-      if (peers.length === 0) return;
-      if (clock.now() > giveUpAt)
-        return log.warn({ key: key.name, peers }, "could not copy a key's totals from some hosts");
+    const pending = new Map<KeyId, readonly PeerId[]>();
+    for (const { key, earlierEpochs, retirement } of entries) {
+      if (retirement || !isHolder(key, self) || this.#totalsOf(key).length === 0) continue;
+      const holders = [key, ...earlierEpochs.slice(-1)].flatMap(({ parties }) => parties);
+      const peers = new Set(holders.map(({ peerId }) => peerId));
+      pending.set(
+        key.keyId,
+        [...peers].filter((peer) => peer === (from ?? peer)),
+      );
+    }
+    for (let waitMs = RETRY_MS; ; waitMs *= 2) {
+      for (const [keyId, peers] of pending) {
+        if (signal.aborted) return;
+        const { replica, rounds } = await this.#book(keyId, 'totals');
+        const failed = await rounds.catchUp(
+          peers.filter((one) => direct.connected().includes(one)),
+        );
+        await replica.flush();
+        if (failed.length > 0) pending.set(keyId, failed);
+        else pending.delete(keyId);
+      }
+      if (pending.size === 0) return;
+      if (waitMs > MINUTE_MS)
+        return log.warn(
+          { peers: [...new Set([...pending.values()].flat())] },
+          'could not copy the totals of some hosts',
+        );
       await pause(clock, waitMs, signal);
     }
   }
@@ -230,21 +258,40 @@ export class Spending {
     const { keyring, roster } = this.#deps;
     checkMember(from, roster());
     const { key } = keyring.get(keyId);
-    if (!key.parties.some(({ peerId }) => peerId === from)) checkRequester(key, from);
+    if (!isHolder(key, from)) checkRequester(key, from);
     return (await this.#book(keyId, kind)).replica;
+  }
+
+  #totalsOf(key: KeyInfo): readonly Total[] {
+    return allTotals(key, this.#deps.access?.lists.current?.list);
+  }
+
+  /** The function returns the same object until the key or the access list changes. */
+  #periodsOf(keyId: KeyId, kind: LedgerKind): () => Periods {
+    const { keyring, access } = this.#deps;
+    const cached = memoizeLast<Periods>();
+    return () => {
+      const key = keyring.byId(keyId)?.key;
+      return cached([key, access?.lists.current?.list], () => {
+        if (kind === 'rate') return new Map(key?.limits?.perMinute ? [[REQUESTS, MINUTE_MS]] : []);
+        const totals = key ? this.#totalsOf(key) : [];
+        return new Map(totals.map(({ account, periodMs }) => [account, periodMs]));
+      });
+    };
   }
 
   /** A rate limit lasts a minute and the other holders remember it, so it is not stored. */
   #book(keyId: KeyId, kind: LedgerKind): Promise<Book> {
     const name = `${keyId}/${kind}`;
     const open = async (): Promise<Book> => {
+      const capacity = this.#capacities[kind];
       const kv = kind === 'totals' ? this.#deps.ledgers.sub(keyId) : undefined;
-      const replica = new Replica(this.#deps, kv);
+      const replica = new Replica(this.#deps, kv, this.#periodsOf(keyId, kind), capacity);
       await replica.load().catch((thrown: unknown) => {
         this.#books.delete(name);
         throw thrown;
       });
-      this.#replicas.add(replica);
+      capacity.replicas.add(replica);
       return { replica, rounds: new Rounds(this.#deps, replica, keyId, kind) };
     };
     return this.#books.getOrInsertComputed(name, open);

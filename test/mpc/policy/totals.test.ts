@@ -1,11 +1,14 @@
 /** Tests how rules with totals and approvals apply to a message, and the ledger that counts them. */
 import { expect, it } from 'vitest';
+import { LIMITS } from '../../../src/base/limits.ts';
 import { newRules } from '../../../src/mpc/policy/formats/new-rules.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import type { SigningRequest } from '../../../src/mpc/policy/request.ts';
 import { approvalLevels, paymentOf } from '../../../src/mpc/policy/rule-sets.ts';
 import { Ledger } from '../../../src/mpc/spending/ledger.ts';
+import { Capacity, Replica } from '../../../src/mpc/spending/replica.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
+import { testClock, testRandom } from '../../support/world.ts';
 
 const HOUR = 3_600_000;
 const COLD = 'Bxzw9Lnn3GZaUC4BrxSniYjq23oeEbpn58PYuNnyk8Kg';
@@ -138,4 +141,19 @@ it('accepts a total in place of the limits on one payment, but not one for sever
   expect(check('total=any')).toThrow('whole balance on fees');
   expect(check(`${tokens},to=0x${'ab'.repeat(20)}`)).not.toThrow();
   expect(check(tokens)).toThrow('every token');
+});
+
+it('refuses payments when memory is full, until the rule that filled it is gone', () => {
+  const capacity = new Capacity();
+  let periods = new Map([['old', HOUR]]);
+  const env = { clock: testClock(), random: testRandom('ledger') };
+  const replica = new Replica(env, undefined, () => periods, capacity);
+  capacity.replicas.add(replica);
+  capacity.used = LIMITS.ledgerEntries - 4;
+  const add = (account: string, id: string) =>
+    replica.add([{ account, id, amount: 1n, until: Number.POSITIVE_INFINITY }]);
+  expect([add('old', 'a'), add('old', 'b')]).toEqual([true, true]);
+  expect(() => add('old', 'c')).toThrow('cannot count more than 2 payments');
+  periods = new Map([['new', HOUR]]);
+  expect([add('new', 'c'), replica.ledger.size]).toEqual([true, 1]);
 });

@@ -157,3 +157,33 @@ it('S8: hands the count over to new holders, which need no payment for that', as
   for (const node of [a, b, c]) await cluster.kill(node);
   expect([await pay(d, 2, 5), await pay(e, 3, 4)]).toEqual(['total', 'signed']);
 });
+
+const rowsOf = ({ disk }: TestNode) => [...disk.keys()].filter((row) => row.includes('ledgers'));
+
+it('S8: restores the count of holders that lose it one after another', async () => {
+  const { cluster, a, b, c } = await start();
+  expect(await pay(a, 1, 6)).toBe('signed');
+  for (const node of [a, b, c]) {
+    await cluster.kill(node);
+    for (const row of rowsOf(node)) node.disk.delete(row);
+    await cluster.boot(node);
+    await until('it has the payment again', () => rowsOf(node).length > 0);
+  }
+  expect(await pay(b, 2, 5)).toBe('total');
+});
+
+it("keeps a liar's entries only for the current rules, and for at most their period", async () => {
+  const { a, b } = await start({ allow: [`sol-tx:${TEN}`], limits: { perMinute: 60 } });
+  const lie = (kind: 'totals' | 'rate', account: string) => {
+    const entries: [string, string, string, number][] = [
+      [account, 'x', '1000000', 300 * 86_400_000],
+    ];
+    const request = { keyId: entryAt(a).key.keyId, kind, entries, token: null };
+    return outcome(writeRpc.call(b.deps.direct, a.peerId, request));
+  };
+  expect([await lie('totals', 'invented'), rowsOf(a)]).toEqual(['BUSY', []]);
+  await lie('rate', 'requests');
+  const { spending } = a.party.kinds.sign.context;
+  const waitMs = await spending.take(entryAt(a).key, 60, 1);
+  expect([waitMs > 0, waitMs <= 60_000]).toEqual([true, true]);
+});

@@ -35,13 +35,13 @@ export const SPENDING_MUTANTS: readonly SessionMutant[] = [
   ]),
   mutant('a holder does not count what it signs', 3, [
     'service.ts',
-    'replica.add(entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now())));',
-    '',
+    'const entries = entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now()));',
+    'const entries = [];',
   ]),
   mutant('a holder uses its share before the payment is on disk', 7, [
     'service.ts',
-    'this.#deps.clock.now())));\n    await replica.flush();',
-    'this.#deps.clock.now())));',
+    'throw otherRules();\n    await replica.flush();',
+    'throw otherRules();',
   ]),
   mutant("a liar's entry replaces a larger one", 3, [
     'ledger.ts',
