@@ -21,7 +21,11 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/^keys\/import/, 'an import gives the hosts key material that they did not generate'],
   [/^keys\/:name\/share/, 'the operation reveals a key share'],
   [/^keys\/:name\/(?:seals|recover)/, "a recovery replaces the key's shares and holders"],
-  [/^keys\/:name\/(?:reshare|rules|resolve|trust)/, 'the operation changes who controls the key'],
+  [
+    /^keys\/:name\/rules/,
+    "only the holders' owners can change a key's rules; an administrator can limit a user with `bzzz user edit NAME --allow KEY=RULE`",
+  ],
+  [/^keys\/:name\/(?:reshare|resolve|trust)/, 'the operation changes who controls the key'],
   [/^keys\/:name\/retire/, 'a retired key can never be used again'],
   [
     /^sessions\//,

@@ -216,7 +216,7 @@ describe.skipIf(lacksRuntimes())('an application', () => {
     rmSync(home, { recursive: true, force: true });
   });
 
-  it('has no key that `doctor` finds unlimited, until the program creates one without rules', async () => {
+  it("gets a note from `doctor` only while a key has neither its own rules nor the user's", async () => {
     const unlimited = async (): Promise<readonly string[]> => {
       const { stdout } = await attempt(
         'bzzz --token-file $TEMPORARY_BZZZ_CLUSTER/admin.login doctor --json',
@@ -227,6 +227,16 @@ describe.skipIf(lacksRuntimes())('an application', () => {
     expect(await unlimited()).toEqual([]);
     await shell('bzzz --token-file shop.login key create wallet-open --suite ecdsa-secp256k1');
     expect(await unlimited()).toEqual([expect.stringMatching(/^key wallet-open is /)]);
+    await asAdmin(steps('policy:payments', { 'wallet-ethereum': 'wallet-open' }));
+    expect(await unlimited()).toEqual([]);
+  });
+
+  it("warns that a user's limits do not pass to another user with its prefix", async () => {
+    const add = 'bzzz user add heir --may keys:wallet- --out heir.login --dry-run';
+    const warning = 'the limits of user shop on key wallet-open do not apply to heir';
+    expect(await asAdmin(`${add} 2>&1`)).toContain(warning);
+    const rule = 'wallet-open=eth-tx:chain=1,total=1ether/24h,path=m';
+    expect(await asAdmin(`${add} --allow ${rule} 2>&1`)).not.toContain(warning);
   });
 
   describe.each([

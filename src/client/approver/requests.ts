@@ -110,7 +110,7 @@ export function missingRequest({ failures }: Listing, id: string): BzzzError {
   const [first] = failures;
   if (first === undefined) {
     return new BzzzError('NOT_FOUND', `request ${id} not found`, {
-      why: "you see only your own requests and those that you may approve; key changes and --policy approve need a host's operator",
+      why: "you see only your own requests, and those for which you have the permission approve:KEY; key changes need a host's operator",
       hint: "run `bzzz session ls`, because a request gets a new ID when it moves to another host; approve a host's request on that host",
     });
   }

@@ -110,7 +110,11 @@ export class PendingRequests {
     signal.addEventListener('abort', abort);
     const cancelTimer = clock.after(Math.max(0, deadline - clock.now()), () => {
       const message = `the request timed out while it needed ${counted(entry.view.needs, 'more approval')}`;
-      this.#end(entry, 'expired', refusal(entry, message, 'repeat it with a longer --timeout'));
+      this.#end(
+        entry,
+        'expired',
+        refusal(entry, message, 'repeat it with a longer --timeout, or timeoutMs in the library'),
+      );
     });
     try {
       this.#update(entry);

@@ -113,7 +113,11 @@ export async function resolveDraft(
   const users = draft.users.map((user, i) => {
     const gained = added[i] ?? user;
     checkNotClusterKey(gained, answers);
-    warnings.push(...missingSlashes(gained), ...sharedPrefixes(gained, draft));
+    warnings.push(
+      ...missingSlashes(gained),
+      ...sharedPrefixes(gained, draft),
+      ...missingLimits(user, prefixesOf(gained), current?.list.users ?? []),
+    );
     return checkGrants(user, additions(stored && findUser(stored, user.name), gained), keys);
   });
   await checkHolders(deps, [...answers.keys()], added, keys);
@@ -207,6 +211,18 @@ const sharedPrefixes = (user: User, { users }: Draft): readonly string[] =>
           `users ${user.name} and ${name} can both use every key under ${prefix}; to complete a handover, run \`bzzz user edit ${name} --remove keys:${prefix}\``,
       ),
   );
+
+/** A user's rules do not pass to another user with the same prefix, as in a handover. */
+function missingLimits(user: User, prefixes: readonly string[], old: readonly User[]): string[] {
+  return old.flatMap((other) =>
+    [...new Set(limitedKeys(other)).difference(new Set(limitedKeys(user)))]
+      .filter((key) => other.name !== user.name && matchingPrefix(prefixes, key) !== undefined)
+      .map(
+        (key) =>
+          `the limits of user ${other.name} on key ${key} do not apply to ${user.name}; see them with \`bzzz user ls ${other.name}\`, and repeat them with \`bzzz user edit ${user.name}\``,
+      ),
+  );
+}
 
 /** A path without an extension or a trailing slash was probably meant as a directory. */
 const missingSlashes = (user: User): readonly string[] =>

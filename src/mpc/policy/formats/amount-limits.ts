@@ -37,9 +37,9 @@ export const maxTokenAmount: Limit = {
   },
 };
 
-const total = (measure: Measure, example: string): Limit => ({
+const total = (measure: Measure, amount: string, example: string): Limit => ({
   isValid: (value) => parseTotal(value, measure) !== undefined,
-  expects: `an amount and a period from 1m to 366d, such as ${example}/24h`,
+  expects: `${amount}, a slash, and a period from 1m to 366d in m, h or d, such as ${example}/24h`,
   measure,
   violation: () => undefined,
 });
@@ -53,6 +53,7 @@ export const coinTotal = (currency: Currency): Limit =>
         amountOf: ({ value, fee }) => BigInt(String(value)) + BigInt(String(fee)),
         format: (amount) => formatAmount(amount, currency),
       },
+      'an amount with a unit',
       currency.examples.replace(/[, ].*/, ''),
     ),
   );
@@ -63,6 +64,7 @@ export const tokenTotal: Limit = total(
     amountOf: ({ tokenAmount }) => BigInt(String(tokenAmount)),
     format: (amount) => `${amount} token units`,
   },
+  "an integer in the token's smallest unit",
   '250e6',
 );
 

@@ -23,7 +23,7 @@ function oncePerTransaction(check: Limit['violation']): Limit['violation'] {
 /** The requester chooses the network, so an address stands for its script on all of them. */
 const to: Limit = {
   isValid: (value) => scriptOf(value) !== undefined,
-  expects: 'a Bitcoin address, in lowercase if it is Bech32',
+  expects: 'a Bitcoin address with a valid checksum, in lowercase if it is Bech32',
   violation: oncePerTransaction(({ fields, values }) => {
     const scripts = values.flatMap((value) => scriptOf(value) ?? []);
     const listed = scripts.map((script) => addressOf(script, fields.network as BitcoinNetwork));

@@ -14,9 +14,9 @@ const EXAMPLE = 'write a rule such as ssh-cert:principal=deploy,max=8h';
 
 /** Hints for the formats for which an SSH rule would be a confusing example. */
 const FORMAT_EXAMPLES: ReadonlyMap<string, string> = new Map([
-  ['eth-tx', 'write a rule such as eth-tx:chain=1,value=0.5ether,fee=0.01ether'],
-  ['sol-tx', 'write a rule such as sol-tx:value=0.5sol,fee=0.001sol,path=m/0/*'],
-  ['btc-tx', 'write a rule such as btc-tx:value=0.01btc,fee=0.0005btc,path=m/0/*'],
+  ['eth-tx', 'write a rule such as eth-tx:chain=1,fee=0.01ether,total=1ether/24h,path=m/0/*'],
+  ['sol-tx', 'write a rule such as sol-tx:fee=0.001sol,total=10sol/24h,path=m/0/*'],
+  ['btc-tx', 'write a rule such as btc-tx:fee=0.0005btc,total=0.1btc/24h,path=m/0/*'],
   ['raw', 'write a rule such as raw:path=m/0/*'],
   ['jws', 'write a rule such as jws:iss=lab,aud=wiki,max=1h,claim=none'],
   ['x509', "write a rule such as 'x509:dns=*.lab,wildcard=no,max=90d,purpose=server'"],

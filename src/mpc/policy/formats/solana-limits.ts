@@ -139,7 +139,7 @@ export const solTxWarnings: RuleWarnings = (valuesOf) => {
     ...warnIf(
       (valuesOf('token').length > 1 || valuesOf('token').includes(ANY)) &&
         restricts(valuesOf('token-amount')),
-      'applies token-amount to several tokens, whatever their units; use one rule for each token=MINT',
+      'applies its token limit to several tokens, whatever their units; use one rule for each token=MINT',
     ),
   ];
 };

@@ -80,7 +80,9 @@ function addedTotals(rule: FormatRule, rules: readonly FormatRule[]): readonly s
       restOf(other) === restOf(rule),
   );
   if (twin === undefined) return [];
-  return [`adds to the totals of rule ${ruleText(twin)}; remove that rule, or merge the two`];
+  return [
+    `adds to the totals of rule ${ruleText(twin)}; remove that rule in the same command (for a user, with --remove-allow), or merge the two`,
+  ];
 }
 
 /** Detects alternating limits, as in `user=a,host=A,user=b,host=B`, which read like pairs. */
