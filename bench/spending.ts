@@ -6,7 +6,7 @@
  *   at most 2, one at a time and concurrently, and again with a ledger that is filled on disk.
  * - `psbt`: a PSBT with 100 inputs, against one with a single input. The target is at most 20.
  *
- * It also reports the first payments after a restart, which load the ledger. Exits with 1 if a target is missed.
+ * It also reports the first payments after a restart, once the hosts are at rest. Exits with 1 if a target is missed.
  *
  * Options: --rounds 8  --entries 100000  --only total,psbt
  */

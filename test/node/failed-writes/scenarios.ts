@@ -10,6 +10,7 @@ import type { Host } from '../../budget/world.ts';
 import { testCsr } from '../../ca/support.ts';
 import type { Cluster } from '../../sim/messages/cluster.ts';
 import type { Services } from '../../sim/messages/services.ts';
+import { FEE, solanaTransfer } from '../../support/solana-transfer.ts';
 
 export interface Trial {
   /** Runs while writes fail. It may throw. */
@@ -106,6 +107,16 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       act: () => c.ada.node.leadership.election.transfer(c.ben.peerId, { force: true }),
       check: () => makeLeader(c, c.ada),
     };
+  },
+  async 'payment under a total'(c) {
+    const name = await createKey(c, { allow: [`sol-tx:total=${3 * FEE}lamports/24h`] });
+    const payer = Uint8Array.fromHex(c.ben.node.party.key(name).publicKey);
+    const pay = (serial: number) =>
+      sign(c.ada, name, solanaTransfer(payer, serial, 2 * FEE).toHex());
+    return repeatable(
+      () => pay(1),
+      () => expect(pay(2)).rejects.toThrow('cannot sign this payment'),
+    );
   },
   'roster change on the leader': rosterChange('ada'),
   'roster change on a follower': rosterChange('ben'),
