@@ -22,7 +22,7 @@ import { connect, readTokens } from '../src/daemon/connector.ts';
 import type { KeyView } from '../src/mpc/api/responses.ts';
 import { parseRule } from '../src/mpc/policy/formats/rule-text.ts';
 import { totalsOf } from '../src/mpc/policy/rule-sets.ts';
-import { Capacity, Replica } from '../src/mpc/spending/replica.ts';
+import { Replica } from '../src/mpc/spending/replica.ts';
 import { dataDirPaths } from '../src/storage/datadir.ts';
 import { openStore } from '../src/storage/store.ts';
 import { systemClock, systemRandom } from '../src/system/system.ts';
@@ -127,12 +127,10 @@ async function fillLedger(cluster: Cluster): Promise<void> {
   await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
   for (const { dataDir } of cluster.nodes) {
     const store = await openStore(dataDirPaths(dataDir).db, 'existing');
-    const replica = new Replica(
-      env,
-      store.root.sub('ledgers').sub(keyId),
-      () => periods,
-      new Capacity(),
-    );
+    const replica = new Replica(env, store.root.sub('ledgers').sub(keyId), () => periods, {
+      grow() {},
+      check() {},
+    });
     replica.add(payments);
     await replica.flush();
     await store.close();

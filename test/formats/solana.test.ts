@@ -103,6 +103,7 @@ describe('an approver', () => {
 describe('a rule', () => {
   const COINS = `sol-tx:to=${SHOP},value=1sol,fee=0.003sol`;
   const TOKENS = `sol-tx:value=0,fee=0.003sol,token=${MINT},token-to=${SHOP},token-amount=250e6`;
+  const ANYONE = `${COINS},token=${MINT},token-to=any,token-amount=1`;
   const limit = call(BUDGET, [2, ...u32(1_000)]);
 
   it.each([
@@ -114,6 +115,7 @@ describe('a rule', () => {
     ],
     ['tokens to a new account', TOKENS, [create(), checked(250_000_000n)]],
     ["the signer's own token account", COINS, [createFor(SELF)]],
+    ["a stranger's rent under a total", `${ANYONE},total=1sol/24h`, [createFor(THIEF)]],
     ['tokens without a mint', TOKENS, [unchecked(1n)]],
     ['a listed token account', TOKENS.replace(SHOP, THIEF), [checked(1n, THIEF)]],
     ['a listed program', `sol-tx:value=0,fee=any,program=${PROGRAM}`, [call(PROGRAM, [], [SELF])]],
@@ -131,6 +133,7 @@ describe('a rule', () => {
     ['rent for two accounts', COINS, [create(), create()], 'maximum fee'],
     ["a stranger's rent", COINS, [createFor(THIEF)], `does not allow recipient ${THIEF}`],
     ["a stranger's rent with tokens", TOKENS, [createFor(THIEF)], `token account ${THIEF}`],
+    ["a stranger's rent without a total", ANYONE, [createFor(THIEF)], `recipient ${THIEF}`],
     ['tokens under a rule for coins', COINS, [checked(1n)], 'does not allow token'],
     ['coins under a rule for tokens', TOKENS, [checked(1n), pay(SHOP, 1n)], 'the value is'],
     ['split tokens', TOKENS, [checked(250_000_000n), unchecked(1n)], 'token amount is 250000001'],

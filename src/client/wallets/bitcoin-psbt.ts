@@ -63,7 +63,8 @@ function requestOf(psbt: Psbt, { accounts, network }: PsbtSigner): Uint8Array {
   return encodePsbt(data.getTransaction(), { network, inputs, origins });
 }
 
-const isSignature = (hex: unknown): hex is string => /^[\da-f]{128,130}$/.test(String(hex));
+const isSignature = (hex: unknown): hex is string =>
+  typeof hex === 'string' && /^[\da-f]{128,130}$/.test(hex);
 
 /**
  * Adds a `tapKeySig` to all of the signer's inputs, or to none.

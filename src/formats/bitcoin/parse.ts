@@ -91,10 +91,13 @@ function describe(psbt: Psbt, own: readonly OwnInput[], outputKeyOf: OutputKeyOf
     fields: {
       txid,
       network,
-      actions: others.map(
-        ({ value, address, script }) =>
-          `${btc(value)} to ${address ?? `script ${truncate(script.toHex(), 200) || '(empty)'}`}`,
-      ),
+      // The largest come first, so that thousands of empty outputs cannot bury them.
+      actions: others
+        .toSorted((a, b) => Number(b.value - a.value))
+        .map(
+          ({ value, address, script }) =>
+            `${btc(value)} to ${address ?? `script ${truncate(script.toHex(), 200) || '(empty)'}`}`,
+        ),
       to,
       value: String(value),
       fee: String(fee),

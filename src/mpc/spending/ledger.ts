@@ -65,10 +65,6 @@ export class Ledger {
     return this.#rows.get(key);
   }
 
-  get size(): number {
-    return this.#rows.size;
-  }
-
   /** The position of the latest change in the log. */
   get end(): number {
     return this.#serial;

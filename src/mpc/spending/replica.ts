@@ -6,10 +6,10 @@ import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Env, KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
+import type { Quota } from './capacity.ts';
 import { type Entry, Ledger } from './ledger.ts';
 import {
   amountSchema,
@@ -41,41 +41,13 @@ interface Lease {
 export const otherRules = (): BzzzError =>
   new BzzzError('BUSY', "the key's limits are changing", { hint: 'try again' });
 
-/** The memory that the ledgers of one kind share. */
-export class Capacity {
-  readonly replicas = new Set<Replica>();
-  used = 0;
-
-  /**
-   * A ledger may grow while it is smaller than the free space, so one key leaves room for others. The
-   * entries of former rules are kept until there is no room, in case such a rule comes back.
-   * @throws BUSY.
-   */
-  check(ledger: Ledger, now: number): void {
-    const hasRoom = (): boolean => ledger.size < LIMITS.ledgerEntries - this.used;
-    if (hasRoom()) return;
-    for (const replica of this.replicas) {
-      replica.ledger.expire(now);
-      replica.ledger.retain(replica.periods());
-    }
-    if (hasRoom()) return;
-    throw new BzzzError(
-      'BUSY',
-      `this host cannot count more than ${ledger.size} payments of the key`,
-      {
-        hint: "shorten the period of the key's totals",
-      },
-    );
-  }
-}
-
 /** The period of each account that the current rules have. */
 export type Periods = ReadonlyMap<string, number>;
 
 export class Replica {
   readonly ledger: Ledger;
   readonly periods: () => Periods;
-  readonly #capacity: Capacity;
+  readonly #quota: Quota;
   readonly #env: Pick<Env, 'clock' | 'random'>;
   readonly #kv: KeyValue | undefined;
   readonly #log: string;
@@ -90,15 +62,15 @@ export class Replica {
     env: Pick<Env, 'clock' | 'random'>,
     kv: KeyValue | undefined,
     periods: () => Periods,
-    capacity: Capacity,
+    quota: Quota,
   ) {
     this.periods = periods;
-    this.#capacity = capacity;
+    this.#quota = quota;
     this.#env = env;
     this.#kv = kv;
     this.#log = this.#newToken();
     this.ledger = new Ledger((key, growth) => {
-      capacity.used += growth;
+      quota.grow(growth);
       if (kv) this.#dirty.add(key);
     });
   }
@@ -110,6 +82,12 @@ export class Replica {
 
   get isLocked(): boolean {
     return this.#lease !== undefined;
+  }
+
+  /** Removes the entries that have expired, and those of former rules. */
+  shrink(): void {
+    this.ledger.expire(this.#env.clock.now());
+    this.ledger.retain(this.periods());
   }
 
   /** Reads the stored entries. A clock that was set back cannot extend one beyond its period. */
@@ -141,7 +119,7 @@ export class Replica {
     const [now, periods] = [this.#env.clock.now(), this.periods()];
     const known = entries.filter(({ account }) => periods.has(account));
     this.ledger.expire(now);
-    if (known.length > 0) this.#capacity.check(this.ledger, now);
+    if (known.length > 0) this.#quota.check();
     for (const entry of known) {
       const until = Math.min(entry.until, now + (periods.get(entry.account) ?? 0));
       this.ledger.merge({ ...entry, until });

@@ -6,6 +6,7 @@
 import type { AccessLists } from '../../access/replication/service.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { memoizeLast } from '../../base/memoize.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, KeyValue } from '../../base/ports.ts';
@@ -16,8 +17,9 @@ import { checkMember, checkRequester } from '../policy/policy.ts';
 import { allTotals, type Payment, type Total } from '../policy/rule-sets.ts';
 import { refusalHint, tooFewHolders } from '../request-errors.ts';
 import type { KeyInfo } from '../types.ts';
+import { Capacity } from './capacity.ts';
 import type { Entry, Excess, Plan } from './ledger.ts';
-import { Capacity, otherRules, type Periods, Replica } from './replica.ts';
+import { otherRules, type Periods, Replica } from './replica.ts';
 import { majorityOf, type RoundDeps, Rounds } from './rounds.ts';
 import { type LedgerKind, readRpc, writeRpc } from './wire.ts';
 
@@ -75,7 +77,8 @@ async function firstLedger(ledgers: KeyValue, from: string): Promise<KeyId | und
 export class Spending {
   readonly #deps: Deps;
   readonly #books = new Map<string, Promise<Book>>();
-  readonly #capacities = { totals: new Capacity(), rate: new Capacity() };
+  readonly #replicas = new Set<Replica>();
+  readonly #capacities = { totals: this.#newCapacity(), rate: this.#newCapacity() };
   readonly #closing = new AbortController();
   #unsubscribe: Cancel | undefined;
 
@@ -84,11 +87,7 @@ export class Spending {
   }
 
   get timers(): number {
-    return this.#replicas.filter(({ isLocked }) => isLocked).length;
-  }
-
-  get #replicas(): readonly Replica[] {
-    return Object.values(this.#capacities).flatMap(({ replicas }) => [...replicas]);
+    return [...this.#replicas].filter(({ isLocked }) => isLocked).length;
   }
 
   start(): void {
@@ -262,6 +261,12 @@ export class Spending {
     return (await this.#book(keyId, kind)).replica;
   }
 
+  #newCapacity(): Capacity {
+    return new Capacity(LIMITS.ledgerEntries, () => {
+      for (const replica of this.#replicas) replica.shrink();
+    });
+  }
+
   #totalsOf(key: KeyInfo): readonly Total[] {
     return allTotals(key, this.#deps.access?.lists.current?.list);
   }
@@ -271,7 +276,8 @@ export class Spending {
     const { keyring, access } = this.#deps;
     const cached = memoizeLast<Periods>();
     return () => {
-      const key = keyring.byId(keyId)?.key;
+      const entry = keyring.byId(keyId);
+      const key = entry?.retirement ? undefined : entry?.key;
       return cached([key, access?.lists.current?.list], () => {
         if (kind === 'rate') return new Map(key?.limits?.perMinute ? [[REQUESTS, MINUTE_MS]] : []);
         const totals = key ? this.#totalsOf(key) : [];
@@ -284,14 +290,14 @@ export class Spending {
   #book(keyId: KeyId, kind: LedgerKind): Promise<Book> {
     const name = `${keyId}/${kind}`;
     const open = async (): Promise<Book> => {
-      const capacity = this.#capacities[kind];
+      const quota = this.#capacities[kind].quotaOf(this.#deps.keyring.get(keyId).creator);
       const kv = kind === 'totals' ? this.#deps.ledgers.sub(keyId) : undefined;
-      const replica = new Replica(this.#deps, kv, this.#periodsOf(keyId, kind), capacity);
+      const replica = new Replica(this.#deps, kv, this.#periodsOf(keyId, kind), quota);
       await replica.load().catch((thrown: unknown) => {
         this.#books.delete(name);
         throw thrown;
       });
-      capacity.replicas.add(replica);
+      this.#replicas.add(replica);
       return { replica, rounds: new Rounds(this.#deps, replica, keyId, kind) };
     };
     return this.#books.getOrInsertComputed(name, open);

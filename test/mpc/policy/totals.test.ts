@@ -1,12 +1,13 @@
 /** Tests how rules with totals and approvals apply to a message, and the ledger that counts them. */
 import { expect, it } from 'vitest';
-import { LIMITS } from '../../../src/base/limits.ts';
+import type { PeerId } from '../../../src/base/brands.ts';
 import { newRules } from '../../../src/mpc/policy/formats/new-rules.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import type { SigningRequest } from '../../../src/mpc/policy/request.ts';
 import { approvalLevels, paymentOf } from '../../../src/mpc/policy/rule-sets.ts';
+import { Capacity } from '../../../src/mpc/spending/capacity.ts';
 import { Ledger } from '../../../src/mpc/spending/ledger.ts';
-import { Capacity, Replica } from '../../../src/mpc/spending/replica.ts';
+import { Replica } from '../../../src/mpc/spending/replica.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { testClock, testRandom } from '../../support/world.ts';
 
@@ -143,17 +144,16 @@ it('accepts a total in place of the limits on one payment, but not one for sever
   expect(check(tokens)).toThrow('every token');
 });
 
-it('refuses payments when memory is full, until the rule that filled it is gone', () => {
-  const capacity = new Capacity();
+it("refuses payments when a creator's memory is full, until the rule that filled it is gone", () => {
+  const capacity = new Capacity(4, () => replica.shrink());
   let periods = new Map([['old', HOUR]]);
   const env = { clock: testClock(), random: testRandom('ledger') };
-  const replica = new Replica(env, undefined, () => periods, capacity);
-  capacity.replicas.add(replica);
-  capacity.used = LIMITS.ledgerEntries - 4;
+  const replica = new Replica(env, undefined, () => periods, capacity.quotaOf('attic' as PeerId));
   const add = (account: string, id: string) =>
     replica.add([{ account, id, amount: 1n, until: Number.POSITIVE_INFINITY }]);
   expect([add('old', 'a'), add('old', 'b')]).toEqual([true, true]);
   expect(() => add('old', 'c')).toThrow('cannot count more than 2 payments');
+  expect(capacity.quotaOf('cellar' as PeerId).check).not.toThrow();
   periods = new Map([['new', HOUR]]);
-  expect([add('new', 'c'), replica.ledger.size]).toEqual([true, 1]);
+  expect([add('new', 'c'), replica.ledger.spent('old', 0)]).toEqual([true, 0n]);
 });

@@ -84,12 +84,14 @@ function unlistedTokenAccounts(input: LimitInput): readonly string[] {
     .map(({ to }) => to);
 }
 
-/** The owner of a new token account can close it and keep the rent, and so is a recipient too. */
+/**
+ * The owner of a new token account can close it and keep the rent, and so is a recipient too. A rule that
+ * pays tokens to anyone must be able to create their accounts, but only if a total limits the rent.
+ */
 function unlistedOwners({ fields, valuesOf }: LimitInput): readonly string[] {
+  if (valuesOf('token-to').includes(ANY) && restricts(valuesOf('total'))) return [];
   const listed = [...valuesOf('to'), ...valuesOf('token-to')];
-  return valuesOf('token-to').includes(ANY)
-    ? []
-    : textsOf(fields.funded).filter((owner) => !listed.includes(owner));
+  return textsOf(fields.funded).filter((owner) => !listed.includes(owner));
 }
 
 export const SOL_TX_LIMITS = limits({
