@@ -40,7 +40,7 @@ const CHAINS: ReadonlyMap<string, { formats: readonly string[]; example: string 
   ],
   [
     'secp256k1-tr',
-    { formats: ['btc-tx', 'raw'], example: 'btc-tx:fee=0.001btc,total=0.1btc/24h,path=any' },
+    { formats: ['btc-tx', 'raw'], example: 'btc-tx:fee=0.001btc,total=0.1btc/24h,path=m/0/*' },
   ],
   ['ed25519', { formats: ['sol-tx'], example: 'sol-tx:fee=0.001sol,total=10sol/24h,path=any' }],
 ]);
