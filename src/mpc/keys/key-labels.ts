@@ -5,6 +5,7 @@
  */
 import { counted, joinNames } from '../../base/counted.ts';
 import type { MessageFormat } from '../../formats/types.ts';
+import { approvalsOf, splitRule } from '../policy/formats/limit.ts';
 import { type FormatRule, verbOf } from '../types.ts';
 
 /** Such as `ed25519 signing key`. */
@@ -32,21 +33,11 @@ const FORMAT_NAMES: Readonly<Record<string, string>> = {
 export const formatsOf = (
   allow: readonly (FormatRule | string)[] | undefined,
 ): readonly string[] | undefined =>
-  allow && [
-    ...new Set(
-      allow.map((rule) => (typeof rule === 'string' ? rule.replace(/:.*/s, '') : rule.form)),
-    ),
-  ];
+  allow && [...new Set(allow.map((rule) => splitRule(rule).form))];
 
 /** The most approvals that any of these rules asks for. Rules as text need not be valid. */
 export const ruleApprovals = (allow: readonly (FormatRule | string)[] = []): number =>
-  allow
-    .flatMap((rule) =>
-      typeof rule === 'string'
-        ? (rule.match(/(?<=[:,]\s*approvals\s*=\s*)\d+/g) ?? [])
-        : rule.limits.flatMap(([name, value]) => (name === 'approvals' ? value : [])),
-    )
-    .reduce((most, count) => Math.max(most, Number(count)), 0);
+  allow.reduce((most, rule) => Math.max(most, approvalsOf(splitRule(rule)) || 0), 0);
 
 export const CA_NAMES = { x509: 'X.509 CA', ssh: 'SSH CA' } as const;
 

@@ -10,9 +10,17 @@ import { taggedHashHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { FormatRule, KeyInfo } from '../types.ts';
-import { ANY, approvalsOf, type Measure, parseTotal, valuesOf } from './formats/limit.ts';
-import { limitOf } from './formats/limits.ts';
-import { parseRule, ruleText } from './formats/rule-text.ts';
+import {
+  ANY,
+  APPROVALS,
+  approvalsOf,
+  type Measure,
+  parseTotal,
+  splitRule,
+  valuesOf,
+} from './formats/limit.ts';
+import { FORMAT_LIMITS, limitOf } from './formats/limits.ts';
+import { parseRule } from './formats/rule-text.ts';
 import { matchingRules, signingAt } from './formats/rules.ts';
 import type { SigningRequest } from './request.ts';
 
@@ -48,8 +56,15 @@ export interface Payment {
   readonly choices: readonly (readonly (readonly Charge[])[])[];
 }
 
-/** Only rules with these limits are of interest, and most users have none. */
-const STATEFUL = /[:,]\s*(?:approvals|(?:token-)?total)\s*=/;
+/** The names of the limits that `violation` alone does not enforce: `approvals` and every total. */
+const STATEFUL_LIMITS: ReadonlySet<string> = new Set(
+  Object.values(FORMAT_LIMITS).flatMap((limits) =>
+    [...limits].flatMap(([name, limit]) => (limit === APPROVALS || limit.measure ? name : [])),
+  ),
+);
+
+const isStateful = (rule: FormatRule | string): boolean =>
+  splitRule(rule).limits.some(([name]) => STATEFUL_LIMITS.has(name));
 
 /**
  * Returns the key's rules and the user's, but only those sets that have approvals or totals.
@@ -60,16 +75,12 @@ export function ruleSetsOf(
   list: AccessList | undefined,
   name: string | undefined,
 ): readonly RuleSet[] {
-  const ofKey = allow && isStateful(allow) ? [{ rules: allow }] : [];
+  const ofKey = allow?.some(isStateful) ? [{ rules: allow }] : [];
   const user = list && name !== undefined ? findUser(list, name) : undefined;
   const texts = list && user ? signingRulesOf(list, user, keyId) : [];
-  if (!texts.some((text) => STATEFUL.test(text))) return ofKey;
+  if (!texts.some(isStateful)) return ofKey;
   return [...ofKey, { user: name, rules: texts.map((text) => parseRule(text)) }];
 }
-
-const isStateful = memoizeWeak((rules: readonly FormatRule[]): boolean =>
-  rules.some((rule) => STATEFUL.test(ruleText(rule))),
-);
 
 export function totalsOf(rule: FormatRule, user: string | undefined): readonly Total[] {
   const measureOf = (name: string): Measure | undefined => limitOf(rule.form, name)?.measure;
