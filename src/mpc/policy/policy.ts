@@ -16,7 +16,7 @@ import { keyQuotaExceeded } from '../keys/key-admission.ts';
 import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
 import { validateCa } from './ca-config.ts';
-import { approvalsOf } from './formats/limit.ts';
+import { approvalsOf, hasApprovers } from './formats/limit.ts';
 import { validateRules } from './formats/rule-text.ts';
 import { signingAt, whyNotAllowed } from './formats/rules.ts';
 import { checkNoRemovedRule } from './removed-rules.ts';
@@ -102,7 +102,7 @@ export function validateGuard({
   allow,
   ca,
 }: Pick<KeyConfig, 'guard' | 'policy' | 'allow' | 'ca'>): void {
-  if (allow?.some(approvalsOf) && (guard === undefined || ca !== undefined)) {
+  if (allow?.some(approvalsOf) && !hasApprovers({ guard, ca })) {
     const kind = ca ? 'a managed CA' : 'a key without a guard';
     throw new BzzzError('BAD_REQUEST', `the rules of ${kind} cannot have approvals`, {
       hint: ca ? 'use --approvals for the whole CA' : 'also specify --guard, which needs users',

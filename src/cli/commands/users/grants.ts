@@ -16,7 +16,7 @@ import { permissionPattern } from '../../../auth/permissions.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { ClusterKey } from '../../../client/admin/hosts.ts';
 import { checkRulesFitSuite } from '../../../mpc/changes/rule-checks.ts';
-import { approvalsOf } from '../../../mpc/policy/formats/limit.ts';
+import { approvalsOf, hasApprovers, NO_APPROVERS } from '../../../mpc/policy/formats/limit.ts';
 import { newRuleTexts } from '../../../mpc/policy/formats/new-rules.ts';
 import { limitsPath } from '../../../mpc/policy/formats/path-limit.ts';
 import { parseRule, ruleText } from '../../../mpc/policy/formats/rule-text.ts';
@@ -121,10 +121,10 @@ function checkedRules(
   checkSuite(name, key, false);
   checkRulesFitSuite(fresh, key.suite);
   const approved = fresh.find((rule) => approvalsOf(rule) > 0);
-  if (approved !== undefined && (key.guard === undefined || key.ca !== undefined)) {
+  if (approved !== undefined && !hasApprovers(key)) {
     throw invalid(
       `rule ${ruleText(approved)} would allow nothing`,
-      'approvals in a rule need a guarded key that is not a CA',
+      NO_APPROVERS,
       `remove the limit approvals${key.ca ? '' : `, or run \`sudo bzzz key rules ${name} --guard\` on the key's holders`}`,
     );
   }

@@ -8,7 +8,7 @@
 import type { ParsedMessage } from '../../../formats/types.ts';
 import { DEFAULT_SUITE } from '../../../threshold/suite-names.ts';
 import type { FormatRule, KeyInfo } from '../../types.ts';
-import { type SigningAt, textsOf, valuesOf } from './limit.ts';
+import { hasApprovers, type SigningAt, textsOf, valuesOf } from './limit.ts';
 import { COMMON_LIMITS, covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 /**
@@ -103,9 +103,9 @@ function whyRuleRejects(
 }
 
 export const signingAt = (
-  { suite, guard, ca }: Pick<KeyInfo, 'suite' | 'guard' | 'ca'>,
+  key: Pick<KeyInfo, 'suite' | 'guard' | 'ca'>,
   path: SigningAt['path'],
-): SigningAt => ({ suite, path, hasApprovers: guard !== undefined && ca === undefined });
+): SigningAt => ({ suite: key.suite, path, hasApprovers: hasApprovers(key) });
 
 /** Returns the rules that allow a message for which {@link whyNotAllowed} has no objection. */
 export const matchingRules = (
