@@ -37,7 +37,7 @@ const AMOUNT = /^(?=\.?\d)(\d{0,78})(?:\.(\d{1,18}))? ?([a-z]+)$/;
  * mean wei or ether.
  * @returns the amount in the smallest unit, or undefined if the text is invalid or has a fraction of it.
  */
-export function parseAmount(text: string, currency = ETHER): bigint | undefined {
+export function parseAmount(text: string, currency: Currency): bigint | undefined {
   if (text === '0') return 0n;
   const [, whole = '', fraction = '', unit = ''] = AMOUNT.exec(text.toLowerCase()) ?? [];
   const decimals = Object.hasOwn(currency.decimals, unit) ? currency.decimals[unit] : undefined;
@@ -59,7 +59,7 @@ export function exactInteger(text: string): bigint | undefined {
 }
 
 /** Formats an amount without rounding, such as `0.5 ether`, `30 gwei` or `7 wei`. */
-export function formatAmount(amount: bigint, currency = ETHER): string {
+export function formatAmount(amount: bigint, currency: Currency): string {
   const unit = currency.unitFor(amount);
   const decimals = currency.decimals[unit.toLowerCase()] ?? 0;
   const scale = 10n ** BigInt(decimals);

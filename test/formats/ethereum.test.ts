@@ -15,7 +15,7 @@ import {
 } from 'viem';
 import { describe, expect, it } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../src/base/bytes.ts';
-import { formatAmount, parseAmount } from '../../src/formats/amounts.ts';
+import { ETHER, formatAmount, parseAmount } from '../../src/formats/amounts.ts';
 import { checkRules } from '../../src/mpc/changes/rule-checks.ts';
 import { whyNotAllowed } from '../../src/mpc/policy/formats/rules.ts';
 import { isPrivate } from '../../src/mpc/policy/private-results.ts';
@@ -43,11 +43,13 @@ describe('amounts', () => {
     ...['1', '0.5', '-1wei', '1.5wei', '1e3wei', 'ether', '1btc', '1.ether'].map(
       (text) => [text, undefined] as const,
     ),
-  ])('%s is %s wei', (text, wei) => expect(parseAmount(text)).toBe(wei));
+  ])('%s is %s wei', (text, wei) => expect(parseAmount(text, ETHER)).toBe(wei));
 
   it('are displayed without rounding', async () => {
     const amounts = fc.nat(256).chain((bits) => fc.bigInt(0n, 2n ** BigInt(bits)));
-    await fc.assert(fc.property(amounts, (wei) => parseAmount(formatAmount(wei)) === wei));
+    await fc.assert(
+      fc.property(amounts, (wei) => parseAmount(formatAmount(wei, ETHER), ETHER) === wei),
+    );
   });
 });
 

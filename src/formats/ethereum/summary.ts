@@ -4,7 +4,7 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
-import { formatAmount } from '../amounts.ts';
+import { ETHER, formatAmount } from '../amounts.ts';
 import { truncate } from '../display-text.ts';
 import type { ParsedMessage } from '../types.ts';
 import { UNLIMITED } from './token-permit.ts';
@@ -16,7 +16,7 @@ const MAX_LENGTH = 200;
 /** Longer amounts would push the addresses out of the summary. */
 const MAX_DIGITS = 30;
 
-const ether = (wei: Fields[string] | undefined): string => formatAmount(BigInt(String(wei)));
+const ether = (wei: Fields[string] | undefined): string => formatAmount(BigInt(String(wei)), ETHER);
 
 /** The summary without token details. */
 function plainSummary({ form, fields }: Parsed): string {

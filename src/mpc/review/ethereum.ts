@@ -5,7 +5,7 @@
  */
 import { toHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
-import { formatAmount } from '../../formats/amounts.ts';
+import { ETHER, formatAmount } from '../../formats/amounts.ts';
 import { checksumAddress } from '../../formats/ethereum/address.ts';
 import { decodePersonalMessage } from '../../formats/ethereum/personal-message.ts';
 import {
@@ -85,12 +85,15 @@ export function transactionDetails({ message }: MessageInput): readonly Detail[]
   return [
     row('chain', String(chain)),
     row('to', to === undefined ? '(creates a contract)' : checksumAddress(to)),
-    row('value', formatAmount(value)),
+    row('value', formatAmount(value, ETHER)),
     ...(to === undefined ? [listRow('code (hex)', words(toHex(data)))] : callRows(data)),
-    row('maximum fee', `${formatAmount(gas * gasPrice)} (${gas} gas at ${formatAmount(gasPrice)})`),
+    row(
+      'maximum fee',
+      `${formatAmount(gas * gasPrice, ETHER)} (${gas} gas at ${formatAmount(gasPrice, ETHER)})`,
+    ),
     ...(priorityFee === undefined
       ? []
-      : [row('priority fee', `${formatAmount(priorityFee)} per gas`)]),
+      : [row('priority fee', `${formatAmount(priorityFee, ETHER)} per gas`)]),
     row('nonce', String(nonce)),
     row('encoding', TYPE_NAMES[type]),
     ...(accessed.length === 0 ? [] : [listRow('access list', accessed)]),

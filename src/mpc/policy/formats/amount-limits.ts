@@ -11,31 +11,40 @@ import {
 import { formatList } from '../../../formats/display-text.ts';
 import { ANY, type Limit, type Measure, orAny, parseTotal, type RuleWarnings } from './limit.ts';
 
-/** An upper bound on a field that holds an amount in the currency's smallest unit. */
-export function maxAmount(field: string, label: string, currency: Currency): Limit {
-  const bound = (value: string): bigint | undefined => parseAmount(value, currency);
-  return {
-    isValid: (value) => bound(value) !== undefined,
-    expects: `an amount with a unit, such as ${currency.examples}`,
-    bound,
-    violation({ fields, values }) {
-      const amount = BigInt(String(fields[field]));
-      if (values.some((value) => amount <= (bound(value) ?? -1n))) return undefined;
-      return `the ${label} is ${formatAmount(amount, currency)}, but the rule limits it to ${formatList(values)}`;
-    },
-  };
-}
+type Unit = Pick<Measure, 'parse' | 'format'>;
 
-export const maxTokenAmount: Limit = {
-  isValid: (value) => (exactInteger(value) ?? -1n) >= 0n,
-  expects: "an integer in the token's smallest unit, such as 250000000 or 250e6",
-  bound: exactInteger,
+const unitOf = (currency: Currency): Unit => ({
+  parse: (text) => parseAmount(text, currency),
+  format: (amount) => formatAmount(amount, currency),
+});
+
+/** An upper bound on a field that holds a decimal integer. */
+const upperBound = (
+  field: string,
+  label: string,
+  { parse, format }: Unit,
+  expects: string,
+): Limit => ({
+  isValid: (value) => (parse(value) ?? -1n) >= 0n,
+  expects,
+  bound: parse,
   violation({ fields, values }) {
-    const amount = BigInt(String(fields.tokenAmount));
-    if (values.some((value) => amount <= (exactInteger(value) ?? -1n))) return undefined;
-    return `the token amount is ${amount}, but the rule limits it to ${formatList(values)}`;
+    const amount = BigInt(String(fields[field]));
+    if (values.some((value) => amount <= (parse(value) ?? -1n))) return undefined;
+    return `the ${label} is ${format(amount)}, but the rule limits it to ${formatList(values)}`;
   },
-};
+});
+
+/** An upper bound on a field that holds an amount in the currency's smallest unit. */
+export const maxAmount = (field: string, label: string, currency: Currency): Limit =>
+  upperBound(field, label, unitOf(currency), `an amount with a unit, such as ${currency.examples}`);
+
+export const maxTokenAmount: Limit = upperBound(
+  'tokenAmount',
+  'token amount',
+  { parse: exactInteger, format: String },
+  "an integer in the token's smallest unit, such as 250000000 or 250e6",
+);
 
 const total = (measure: Measure, amount: string, example: string): Limit => ({
   isValid: (value) => parseTotal(value, measure) !== undefined,
@@ -49,9 +58,8 @@ export const coinTotal = (currency: Currency): Limit =>
   orAny(
     total(
       {
-        parse: (text) => parseAmount(text, currency),
+        ...unitOf(currency),
         amountOf: ({ value, fee }) => BigInt(String(value)) + BigInt(String(fee)),
-        format: (amount) => formatAmount(amount, currency),
       },
       'an amount with a unit',
       currency.examples.replace(/[, ].*/, ''),
@@ -68,17 +76,21 @@ export const tokenTotal: Limit = total(
   '250e6',
 );
 
-/** A total also bounds each payment, so it stands in for the limit on one. */
+/** A total also bounds each payment, so it stands in for these limits. */
+const STAND_INS: ReadonlyMap<string, string> = new Map([
+  ['value', 'total'],
+  ['fee', 'total'],
+  ['token-amount', 'token-total'],
+]);
+
+/** Makes warnings treat a rule's totals as its {@link STAND_INS}. */
 export const withTotals =
   (warnings: RuleWarnings): RuleWarnings =>
-  (valuesOf) => {
-    const standIns = { value: 'total', fee: 'total', 'token-amount': 'token-total' };
-    return warnings((name) => {
-      const own = valuesOf(name);
-      const standIn = Object.hasOwn(standIns, name) && standIns[name as keyof typeof standIns];
-      return standIn && !restricts(own) && restricts(valuesOf(standIn)) ? valuesOf(standIn) : own;
+  (valuesOf) =>
+    warnings((name) => {
+      const [own, totals] = [valuesOf(name), valuesOf(STAND_INS.get(name) ?? name)];
+      return !restricts(own) && restricts(totals) ? totals : own;
     });
-  };
 
 export const warnIf = (condition: boolean, warning: string): readonly string[] =>
   condition ? [warning] : [];
