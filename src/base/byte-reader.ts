@@ -68,5 +68,18 @@ export class ByteReader {
   }
 }
 
+/** Reads a format in which byte strings and lists start with their length. */
+export abstract class LengthPrefixedReader extends ByteReader {
+  abstract length(): number;
+
+  bytes(): Uint8Array {
+    return this.raw(this.length());
+  }
+
+  list<T>(read: () => T): T[] {
+    return this.repeat(this.length(), read);
+  }
+}
+
 export const littleEndian = (bytes: Uint8Array): bigint =>
   bytes.reduceRight((sum, byte) => (sum << 8n) | BigInt(byte), 0n);

@@ -5,7 +5,7 @@
  */
 import { sha256 } from '@noble/hashes/sha2.js';
 import { concatBytes, utf8ToBytes } from '@noble/hashes/utils.js';
-import { ByteReader, littleEndian } from '../../base/byte-reader.ts';
+import { LengthPrefixedReader, littleEndian } from '../../base/byte-reader.ts';
 
 export interface Output {
   /** In satoshis. */
@@ -25,7 +25,7 @@ export interface Transaction {
   readonly lockTime: Uint8Array;
 }
 
-export class BitcoinReader extends ByteReader {
+export class BitcoinReader extends LengthPrefixedReader {
   integer(bytes: number): number {
     return Number(littleEndian(this.raw(bytes)));
   }
@@ -38,14 +38,6 @@ export class BitcoinReader extends ByteReader {
     const length = this.integer(bytes);
     if (first === 0xff || length < least) this.fail();
     return length;
-  }
-
-  bytes(): Uint8Array {
-    return this.raw(this.length());
-  }
-
-  list<T>(read: () => T): T[] {
-    return this.repeat(this.length(), read);
   }
 
   output(): Output {

@@ -4,7 +4,7 @@
  * reject.
  * @module
  */
-import { ByteReader } from '../../base/byte-reader.ts';
+import { LengthPrefixedReader } from '../../base/byte-reader.ts';
 import { solanaAddress } from '../wallet-addresses.ts';
 
 /** The size of a whole transaction, which also has the signatures, is limited to this. */
@@ -34,7 +34,7 @@ export interface SolanaMessage {
   readonly instructions: readonly Instruction[];
 }
 
-class Reader extends ByteReader {
+class Reader extends LengthPrefixedReader {
   /** A compact-u16 in its shortest form. No valid length needs its third byte. */
   length(): number {
     const low = this.u8();
@@ -42,14 +42,6 @@ class Reader extends ByteReader {
     const high = this.u8();
     if (high === 0 || high >= 0x80) this.fail();
     return (low & 0x7f) | (high << 7);
-  }
-
-  bytes(): Uint8Array {
-    return this.raw(this.length());
-  }
-
-  list<T>(read: () => T): T[] {
-    return this.repeat(this.length(), read);
   }
 }
 
