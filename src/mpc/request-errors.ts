@@ -2,8 +2,10 @@
  * Errors and hints shared by the key operations: create, sign, refresh and reshare.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { SET_POLICY_PROGRAM } from '../base/hints.ts';
 import type { Proposal } from './types.ts';
 
 /**
@@ -82,11 +84,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
     'program',
     () => 'check with the operators of those hosts which requests their policy program allows',
   ],
-  [
-    'no-program',
-    () =>
-      'run `sudo bzzz config set sessions.policy_program FILE --after-restart` on those holders, and restart their daemons',
-  ],
+  ['no-program', () => `run \`${SET_POLICY_PROGRAM}\` on those holders, and restart their daemons`],
   ['form', (key) => `run \`bzzz key show ${key}\` to see the signing rules`],
   [
     'ca',

@@ -11,7 +11,7 @@ import { checkOptions, NETWORK, type Rule } from '../options.ts';
 import { GRACE_MS, MAX_TIMEOUT_MS } from '../signatures.ts';
 import type { Connector } from '../types.ts';
 import { type AddressOptions, deriveAddress, derivePublicKey } from './addresses.ts';
-import { type Account, type Psbt, signPsbt } from './bitcoin-psbt.ts';
+import { type Account, type Psbt, type PsbtSigner, signPsbt } from './bitcoin-psbt.ts';
 import {
   derivedSigner,
   type SignerOptions,
@@ -71,7 +71,7 @@ export async function taprootSigner(
     const { publicKey, internalKey = publicKey } = derivePublicKey('taproot', root, path);
     return { publicKey, internalKey, path: parsePath(root.suite, path) };
   };
-  const send = (psbt: string) =>
+  const send: PsbtSigner['send'] = (psbt) =>
     client.call('POST /v1/sign/psbt', {
       body: { key: root.keyId, psbt, ...(meta && { meta }), ...(timeoutMs && { timeoutMs }) },
       timeoutMs: timeoutMs === undefined ? MAX_TIMEOUT_MS : timeoutMs + GRACE_MS,

@@ -34,7 +34,7 @@ export interface OwnInput {
 }
 
 const OP_RETURN = 0x6a;
-/** No key has a longer path, so further steps are never derived. */
+/** Must equal `MAX_PATH_STEPS`, which this layer cannot import. Longer paths are never derived. */
 const MAX_STEPS = 8;
 /** Stands for the recipient of an output without an address. No rule can list it. */
 const NO_ADDRESS = 'a script without an address';

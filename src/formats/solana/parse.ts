@@ -10,7 +10,7 @@ import { sniffFormats } from '../sniffing.ts';
 import type { MessageInput, ParsedMessage } from '../types.ts';
 import { solanaAddress } from '../wallet-addresses.ts';
 import { decodeMessage, LOOKED_UP } from './message.ts';
-import { type Payment, paymentOf, type TokenTransfer } from './payment.ts';
+import { type Outflow, outflowOf, type TokenTransfer } from './payment.ts';
 
 /** The mint of a transfer that names none. */
 const UNNAMED_MINT = 'unknown';
@@ -18,20 +18,20 @@ const UNNAMED_MINT = 'unknown';
 const sumOf = (transfers: readonly { readonly amount: bigint }[]): bigint =>
   transfers.reduce((sum, { amount }) => sum + amount, 0n);
 
-function tokenText({ from, to, amount, mint }: TokenTransfer, { owners }: Payment): string {
+function tokenText({ from, to, amount, mint }: TokenTransfer, { owners }: Outflow): string {
   const recipient = owners.get(to) ?? (to === LOOKED_UP ? to : `token account ${to}`);
   return `${amount} units of ${mint === undefined ? `the token in account ${from}` : `token ${mint}`} to ${recipient}`;
 }
 
 /** One line for each way in which the transaction can move funds, the most dangerous first. */
-const actionsOf = (payment: Payment): readonly string[] => [
-  ...[...payment.programs].map((program) => `call of program ${program}, which can move any funds`),
-  ...payment.transfers.map(({ to, amount }) => `${formatAmount(amount, SOL)} to ${to}`),
-  ...payment.tokenTransfers.map((transfer) => tokenText(transfer, payment)),
+const actionsOf = (outflow: Outflow): readonly string[] => [
+  ...[...outflow.programs].map((program) => `call of program ${program}, which can move any funds`),
+  ...outflow.transfers.map(({ to, amount }) => `${formatAmount(amount, SOL)} to ${to}`),
+  ...outflow.tokenTransfers.map((transfer) => tokenText(transfer, outflow)),
 ];
 
-/** Several addresses would not fit in a summary. */
-const totalsOf = ({ programs, transfers, tokenTransfers }: Payment): readonly string[] =>
+/** Counts the actions instead of listing them, because several addresses would not fit in a line. */
+const summaryOf = ({ programs, transfers, tokenTransfers }: Outflow): readonly string[] =>
   [
     programs.size > 0 && `${counted(programs.size, 'program')} that can move any funds`,
     transfers.length > 0 &&
@@ -53,13 +53,13 @@ export function parseSolanaTransaction({
   if (decoded === undefined) return undefined;
   const account = solanaAddress(groupKey);
   if (!decoded.signers.includes(account)) return undefined;
-  const payment = paymentOf(decoded, account);
-  const { transfers, tokenTransfers, fee } = payment;
-  const actions = actionsOf(payment);
-  const rents = payment.funded.map((owner) => `the rent of a token account of ${owner}`);
+  const outflow = outflowOf(decoded, account);
+  const { transfers, tokenTransfers, fee } = outflow;
+  const actions = actionsOf(outflow);
+  const rents = outflow.funded.map((owner) => `the rent of a token account of ${owner}`);
   const nothing =
     rents.length > 0 ? `the rent of ${counted(rents.length, 'token account')}` : 'no transfer';
-  const what = (actions.length > 1 ? totalsOf(payment) : actions).join(', ') || nothing;
+  const what = (actions.length > 1 ? summaryOf(outflow) : actions).join(', ') || nothing;
   return {
     form: 'sol-tx',
     text: `Solana: ${what}, fee up to ${formatAmount(fee, SOL)}`,
@@ -67,19 +67,19 @@ export function parseSolanaTransaction({
     fields: {
       account,
       blockhash: decoded.blockhash,
-      durable: payment.isDurable,
+      durable: outflow.isDurable,
       actions: [...actions, ...rents],
-      funded: payment.funded,
+      funded: outflow.funded,
       to: transfers.map(({ to }) => to),
       value: String(sumOf(transfers)),
       fee: String(fee),
-      programs: [...payment.programs],
+      programs: [...outflow.programs],
       tokenPrograms: tokenTransfers.map(({ program }) => program),
       tokenMints: tokenTransfers.map(({ mint = UNNAMED_MINT }) => mint),
       tokenSources: tokenTransfers.map(({ from }) => from),
       tokenDestinations: tokenTransfers.map(({ to }) => to),
       tokenAmount: String(sumOf(tokenTransfers)),
-      memos: payment.memos.map((memo) => sanitizeText(new TextDecoder().decode(memo), memo.length)),
+      memos: outflow.memos.map((memo) => sanitizeText(new TextDecoder().decode(memo), memo.length)),
       resembles: sniffFormats(message, message.length).resembles,
     },
   };

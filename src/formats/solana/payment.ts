@@ -55,7 +55,7 @@ export interface TokenTransfer {
 }
 
 /** Amounts of SOL are in lamports. Transfers by other signers are left out. */
-export interface Payment {
+export interface Outflow {
   readonly transfers: { readonly to: string; readonly amount: bigint }[];
   readonly tokenTransfers: TokenTransfer[];
   /** The owners of the token accounts that the transaction creates. */
@@ -74,47 +74,47 @@ export interface Payment {
 const is = (data: Uint8Array, [tag, length]: readonly [number, number]): boolean =>
   data[0] === tag && data.length === length;
 
-/** Adds an instruction to the payment. Returns false if it is of an unknown kind. */
-type Decoder = (instruction: Instruction, signer: string, payment: Payment) => boolean;
+/** Adds an instruction to the outflow. Returns false if it is of an unknown kind. */
+type Decoder = (instruction: Instruction, signer: string, outflow: Outflow) => boolean;
 
-const addSystem: Decoder = ({ data, accounts: [from, to] }, signer, payment) => {
+const addSystem: Decoder = ({ data, accounts: [from, to] }, signer, outflow) => {
   // The tag has four bytes.
   if (littleEndian(data.subarray(1, 4)) !== 0n) return false;
   if (is(data, ADVANCE_NONCE)) {
-    payment.isDurable = true;
+    outflow.isDurable = true;
     return true;
   }
   if (!is(data, TRANSFER) || to === undefined) return false;
-  if (from === signer) payment.transfers.push({ to, amount: littleEndian(data.subarray(4)) });
+  if (from === signer) outflow.transfers.push({ to, amount: littleEndian(data.subarray(4)) });
   return true;
 };
 
-const addToken: Decoder = ({ program, data, accounts }, signer, payment) => {
+const addToken: Decoder = ({ program, data, accounts }, signer, outflow) => {
   const isChecked = is(data, TOKEN_TRANSFER_CHECKED);
   if (!isChecked && !is(data, TOKEN_TRANSFER)) return false;
   const [from, to, authority, ...others] = isChecked ? accounts.toSpliced(1, 1) : accounts;
   // Among the other accounts, the signer could sign for a multisig or a transfer hook.
   if (!from || !to || !authority || others.includes(signer)) return false;
   const [amount, mint] = [littleEndian(data.subarray(1, 9)), isChecked ? accounts[1] : undefined];
-  if (authority === signer) payment.tokenTransfers.push({ program, from, to, amount, mint });
+  if (authority === signer) outflow.tokenTransfers.push({ program, from, to, amount, mint });
   return true;
 };
 
 /** `Create` and `CreateIdempotent`. The transaction fails unless the account belongs to the owner. */
-const addTokenAccount: Decoder = ({ data, accounts }, signer, payment) => {
+const addTokenAccount: Decoder = ({ data, accounts }, signer, outflow) => {
   const [funder, account, owner, , , tokenProgram = ''] = accounts;
   if (data.length > 1 || (data[0] ?? 0) > 1 || !account || !owner) return false;
   // The token program decides the account's size, and so its rent.
   if (!TOKEN_PROGRAMS.includes(tokenProgram)) return false;
-  if (funder === signer) payment.fee += TOKEN_ACCOUNT_RENT;
-  if (funder === signer && owner !== signer) payment.funded.push(owner);
+  if (funder === signer) outflow.fee += TOKEN_ACCOUNT_RENT;
+  if (funder === signer && owner !== signer) outflow.funded.push(owner);
   // All accounts in lookup tables have the same name.
-  if (account !== LOOKED_UP) payment.owners.set(account, owner);
+  if (account !== LOOKED_UP) outflow.owners.set(account, owner);
   return true;
 };
 
-const addMemo: Decoder = ({ data }, _signer, payment) => {
-  payment.memos.push(data);
+const addMemo: Decoder = ({ data }, _signer, outflow) => {
+  outflow.memos.push(data);
   return true;
 };
 
@@ -143,8 +143,8 @@ function transactionFee({ signers, instructions }: SolanaMessage): bigint {
   return BigInt(signatures) * LAMPORTS_PER_SIGNATURE + priorityFee;
 }
 
-export function paymentOf(message: SolanaMessage, signer: string): Payment {
-  const payment: Payment = {
+export function outflowOf(message: SolanaMessage, signer: string): Outflow {
+  const outflow: Outflow = {
     transfers: [],
     tokenTransfers: [],
     owners: new Map(),
@@ -155,8 +155,8 @@ export function paymentOf(message: SolanaMessage, signer: string): Payment {
     isDurable: false,
   };
   for (const instruction of message.instructions) {
-    const isKnown = DECODERS.get(instruction.program)?.(instruction, signer, payment);
-    if (!isKnown) payment.programs.add(instruction.program);
+    const isKnown = DECODERS.get(instruction.program)?.(instruction, signer, outflow);
+    if (!isKnown) outflow.programs.add(instruction.program);
   }
-  return payment;
+  return outflow;
 }

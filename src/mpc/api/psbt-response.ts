@@ -3,6 +3,7 @@
  * @module
  */
 import { toHex } from '../../base/bytes.ts';
+import { assert } from '../../base/errors.ts';
 import type { Spend } from '../policy/psbt-request.ts';
 import type { PsbtResponse } from './responses.ts';
 
@@ -13,11 +14,11 @@ export const psbtResponse = (
 ): PsbtResponse => ({
   txid: String(parsed.fields.txid),
   messageHash: toHex(hash),
-  signatures: [...inputs.values()].map(({ index, sighashType }, i) => ({
-    input: index,
+  signatures: [...inputs.values()].map(({ index, sighashType }, i) => {
+    const signature = signatures[i];
+    assert(signature !== undefined, 'each input must have a signature');
     // BIP 341 appends every type but the default.
-    signature: toHex(
-      Uint8Array.of(...(signatures[i] ?? []), ...(sighashType ? [sighashType] : [])),
-    ),
-  })),
+    const suffix = sighashType ? [sighashType] : [];
+    return { input: index, signature: toHex(Uint8Array.of(...signature, ...suffix)) };
+  }),
 });

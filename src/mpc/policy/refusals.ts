@@ -25,7 +25,7 @@ const OTHER_KEYS = '(other)';
 export const seriesOf = ({ key, rule, role }: RefusalCount): string => `${role} ${rule} ${key}`;
 
 /** Adds a refusal to the count of its series. */
-export function addTo(counts: Map<string, RefusalCount>, refusal: RefusalCount): void {
+export function addRefusal(counts: Map<string, RefusalCount>, refusal: RefusalCount): void {
   const id = seriesOf(refusal);
   counts.set(id, { ...refusal, count: refusal.count + (counts.get(id)?.count ?? 0) });
 }
@@ -43,7 +43,7 @@ export class Refusals {
     // The rule may come from another host.
     const refusal = { key, rule: isKnownRule(rule) ? rule : 'other', role, count };
     const hasRoom = this.#counts.size < MAX_SERIES || this.#counts.has(seriesOf(refusal));
-    addTo(this.#counts, hasRoom ? refusal : { ...refusal, key: OTHER_KEYS });
+    addRefusal(this.#counts, hasRoom ? refusal : { ...refusal, key: OTHER_KEYS });
     this.listeners.emit(refusal);
   }
 

@@ -10,7 +10,12 @@ import { maySignLists } from '../../access/list-rules.ts';
 import type { AccessList } from '../../access/types.ts';
 import { compareText } from '../../base/bytes.ts';
 import { truncatedList } from '../../base/counted.ts';
-import { OFF_CLUSTER, PASSPHRASE_HELP, SET_PASSPHRASE } from '../../base/hints.ts';
+import {
+  OFF_CLUSTER,
+  PASSPHRASE_HELP,
+  SET_PASSPHRASE,
+  SET_POLICY_PROGRAM,
+} from '../../base/hints.ts';
 import { quoting, type Warning, warning } from '../../base/warning.ts';
 import type { UnverifiedKey } from '../../mpc/api/responses.ts';
 import { UNVERIFIED_REMEDY } from '../../mpc/key-origin.ts';
@@ -146,8 +151,16 @@ function spendingLimits({ unlimitedKeys: keys }: ChecklistFacts): Note | undefin
   };
 }
 
-/** Returns, for each key, the holders that are known to lack a policy program. */
-function programGaps(facts: ChecklistFacts) {
+interface ProgramGap extends ChecklistKey {
+  /** The holders that are known to lack a policy program. */
+  readonly hosts: readonly ChecklistHost[];
+  /** Whether the key requires a program, and fewer than a threshold of its holders can have one. */
+  readonly isUnusable: boolean;
+  /** Whether the key is usable, but only some of its holders have a program. */
+  readonly isPartial: boolean;
+}
+
+function programGaps(facts: ChecklistFacts): readonly ProgramGap[] {
   const lacking = hostsWith(facts, 'no-policy-program');
   const having = facts.hosts.filter(
     (host) => host.gaps && !host.isPreviousRelease && !lacking.includes(host),
@@ -161,21 +174,19 @@ function programGaps(facts: ChecklistFacts) {
   });
 }
 
-const SET_PROGRAM = 'sudo bzzz config set sessions.policy_program FILE --after-restart';
-
-const hostsOf = (keys: readonly { readonly hosts: Named }[]): string =>
+const hostsOf = (keys: readonly ProgramGap[]): string =>
   namesOf([...new Set(keys.flatMap(({ hosts }) => hosts))]);
 
 function policyPrograms(facts: ChecklistFacts): Note | undefined {
   const keys = programGaps(facts).filter(({ isPartial }) => isPartial);
   if (keys.length === 0) return undefined;
   const optional = keys.filter(({ needsProgram }) => !needsProgram);
-  const require = `; then run \`sudo bzzz key rules ${argumentFor(optional)} --require-policy-program\` on enough of the key's holders, so that no host signs without one`;
+  const thenRequire = `; then run \`sudo bzzz key rules ${argumentFor(optional)} --require-policy-program\` on enough of the key's holders, so that no host signs without one`;
   return {
     id: 'no-policy-program',
     level: 'warning',
     text: `${keysAre(keys)} checked by a policy program on only some holders, and not on ${hostsOf(keys)}`,
-    remedy: `run \`${SET_PROGRAM}\` there, and restart the daemon${optional.length > 0 ? require : ''}`,
+    remedy: `run \`${SET_POLICY_PROGRAM}\` there, and restart the daemon${optional.length > 0 ? thenRequire : ''}`,
   };
 }
 
@@ -184,7 +195,7 @@ export function missingProgramWarnings(facts: ChecklistFacts): readonly Warning[
   const keys = programGaps(facts).filter(({ isUnusable }) => isUnusable);
   if (keys.length === 0) return [];
   const text = `${keysAre(keys)} unusable, because the required policy program is not set on ${hostsOf(keys)}`;
-  const fix = quoting('run', SET_PROGRAM, ' there, and restart the daemon');
+  const fix = quoting('run', SET_POLICY_PROGRAM, ' there, and restart the daemon');
   return [warning('key-needs-program', text, fix)];
 }
 

@@ -90,16 +90,20 @@ function parsedRule(text: string): readonly FormatRule[] {
 }
 
 /** Maps each key ID and each `keys:` permission to the users who can sign, and to their rules. */
-function signersIn(list: AccessList | undefined, wallMs: number) {
+function signersIn(
+  list: AccessList | undefined,
+  wallMs: number,
+): ReadonlyMap<string | undefined, ReadonlyMap<string, Rules>> {
   const ids = new Map<string, string>(list?.keys);
   const signers = new Map<string | undefined, Map<string, Rules>>();
-  const of = (target: string | undefined) => signers.getOrInsertComputed(target, () => new Map());
+  const usersOf = (target: string | undefined): Map<string, Rules> =>
+    signers.getOrInsertComputed(target, () => new Map());
   for (const user of list?.users.filter((one) => !isExpired(one, wallMs)) ?? []) {
-    for (const prefix of prefixesOf(user)) of(`keys:${prefix}`).set(user.name, undefined);
+    for (const prefix of prefixesOf(user)) usersOf(`keys:${prefix}`).set(user.name, undefined);
     for (const one of permissionsOf(user))
-      if (one.scope === 'sign' && one.key) of(ids.get(one.key)).set(user.name, undefined);
+      if (one.scope === 'sign' && one.key) usersOf(ids.get(one.key)).set(user.name, undefined);
     for (const [name, text] of user.allow) {
-      const users = of(ids.get(name));
+      const users = usersOf(ids.get(name));
       users.set(user.name, [...(users.get(user.name) ?? []), ...parsedRule(text)]);
     }
   }

@@ -4,7 +4,7 @@
  * compromised requester would stay silent. Pure.
  * @module
  */
-import { addTo, type RefusalCount, seriesOf } from '../../mpc/policy/refusals.ts';
+import { addRefusal, type RefusalCount, seriesOf } from '../../mpc/policy/refusals.ts';
 import { MAX_LISTED, type Notification, refusalNotification } from './messages.ts';
 
 const INTERVAL_MS = 600_000;
@@ -17,7 +17,7 @@ export class RefusalDigest {
   add(refusal: RefusalCount): void {
     this.#count += refusal.count;
     if (this.#listed.size < MAX_LISTED || this.#listed.has(seriesOf(refusal)))
-      addTo(this.#listed, refusal);
+      addRefusal(this.#listed, refusal);
   }
 
   /** Returns the notification that is due, if any. */
