@@ -10,7 +10,7 @@ import { sniffFormats } from '../sniffing.ts';
 import type { MessageInput, ParsedMessage } from '../types.ts';
 import { solanaAddress } from '../wallet-addresses.ts';
 import { decodeMessage, LOOKED_UP } from './message.ts';
-import { type Outflow, outflowOf, type TokenTransfer } from './payment.ts';
+import { type Outflow, outflowOf, type TokenTransfer } from './outflow.ts';
 
 /** The mint of a transfer that names none. */
 const UNNAMED_MINT = 'unknown';

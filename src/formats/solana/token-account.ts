@@ -8,7 +8,7 @@ import { sha256 } from '@noble/hashes/sha2.js';
 import { concatBytes, utf8ToBytes } from '@noble/hashes/utils.js';
 import { base58 } from '@scure/base';
 import { BoundedMap } from '../../base/bounded-map.ts';
-import { ASSOCIATED_TOKEN } from './payment.ts';
+import { ASSOCIATED_TOKEN } from './outflow.ts';
 
 /** The field and the constant of edwards25519 (RFC 8032 §5.1). */
 const P = 2n ** 255n - 19n;

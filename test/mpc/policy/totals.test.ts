@@ -1,10 +1,12 @@
 /** Tests how rules with totals and approvals apply to a message, and the ledger that counts them. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
+import { ruleApprovals } from '../../../src/mpc/keys/key-labels.ts';
+import { FORMAT_LIMITS } from '../../../src/mpc/policy/formats/limits.ts';
 import { newRules } from '../../../src/mpc/policy/formats/new-rules.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import type { SigningRequest } from '../../../src/mpc/policy/request.ts';
-import { approvalLevels, paymentOf } from '../../../src/mpc/policy/rule-sets.ts';
+import { approvalLevels, paymentOf, ruleSetsOf } from '../../../src/mpc/policy/rule-sets.ts';
 import { Capacity } from '../../../src/mpc/spending/capacity.ts';
 import { Ledger } from '../../../src/mpc/spending/ledger.ts';
 import { Replica } from '../../../src/mpc/spending/replica.ts';
@@ -40,6 +42,27 @@ function wallet(ledger: Ledger, ...ruleSets: string[][]) {
     return 'paid';
   };
 }
+
+it('counts every total of every format', () => {
+  const totals = Object.entries(FORMAT_LIMITS).flatMap(([form, limits]) =>
+    [...limits].filter(([, { measure }]) => measure).map(([name]) => `${form}:${name}=0/1h`),
+  );
+  const isCounted = (text: string) =>
+    ruleSetsOf({ ...key, allow: parseRules([text]) }, undefined, undefined).length > 0;
+  expect(totals).toContain('sol-tx:token-total=0/1h');
+  expect(totals.filter(isCounted)).toEqual(totals);
+  expect(isCounted('sol-tx:value=0')).toBe(false);
+});
+
+it.each([
+  ['sol-tx: value=1sol, approvals = 2', 2],
+  ['future-tx:chain=a:b,approvals=1,approvals=3', 3],
+  ['jws:aud=urn:approvals=4', 0],
+  ['raw:approvals=many', 0],
+  ['raw', 0],
+])('reads the approvals of the rule %s as %i', (text, count) => {
+  expect(ruleApprovals([text])).toBe(count);
+});
 
 it('counts values and fees in a sliding window, and a repeated payment once', () => {
   const pay = wallet(new Ledger(), ['sol-tx:total=10lamports/2h']);

@@ -5,7 +5,7 @@
  */
 import { SOL } from '../../../formats/amounts.ts';
 import { formatList } from '../../../formats/display-text.ts';
-import { CUSTODIANS } from '../../../formats/solana/payment.ts';
+import { CUSTODIANS } from '../../../formats/solana/outflow.ts';
 import { associatedTokenAccount, isAddress } from '../../../formats/solana/token-account.ts';
 import {
   coinTotal,
