@@ -290,7 +290,9 @@ export class Spending {
   #book(keyId: KeyId, kind: LedgerKind): Promise<Book> {
     const name = `${keyId}/${kind}`;
     const open = async (): Promise<Book> => {
-      const quota = this.#capacities[kind].quotaOf(this.#deps.keyring.get(keyId).creator);
+      // The rows of a forgotten key stay on disk until they expire.
+      const creator = this.#deps.keyring.byId(keyId)?.creator ?? this.#deps.self;
+      const quota = this.#capacities[kind].quotaOf(creator);
       const kv = kind === 'totals' ? this.#deps.ledgers.sub(keyId) : undefined;
       const replica = new Replica(this.#deps, kv, this.#periodsOf(keyId, kind), quota);
       await replica.load().catch((thrown: unknown) => {

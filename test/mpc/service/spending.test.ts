@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { sha256 } from '../../../src/base/bytes.ts';
 import { writeRpc } from '../../../src/mpc/spending/wire.ts';
 import { FEE, solanaTransfer } from '../../support/solana-transfer.ts';
-import { forever, type TestNode, until } from './cluster.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 import { converged, entryAt, idsOf, KeyFixture, key } from './key-fixture.ts';
 import { plan, propose, signedFor, start as startUsers } from './users-fixture.ts';
 
@@ -186,4 +186,24 @@ it("keeps a liar's entries only for the current rules, and for at most their per
   const { spending } = a.party.kinds.sign.context;
   const waitMs = await spending.take(entryAt(a).key, 60, 1);
   expect([waitMs > 0, waitMs <= 60_000]).toEqual([true, true]);
+});
+
+it('counts again for a key that a requester had forgotten when it restarted', async () => {
+  const cluster = await TestCluster.start(4);
+  onTestFinished(() => cluster.stop());
+  const [a, d, requesters] = [cluster.node(0), cluster.node(3), idsOf(cluster.nodes)];
+  const config = { suite: 'ed25519', threshold: 2, allow: [`sol-tx:${TEN}`], requesters };
+  await a.party.createKey(
+    { name: key, participants: requesters.slice(0, 3), ...config },
+    forever(),
+  );
+  await keyEverywhere(cluster);
+  const { keyId } = entryAt(a).key;
+  expect(await pay(d, 1, 6)).toBe('signed');
+  await d.party.forgetKeys({ key: keyId });
+  await cluster.kill(d);
+  await cluster.boot(d);
+  await d.party.forgetKeys({ key: keyId, undo: true });
+  await until('it has the key again', () => d.deps.keyring.byId(keyId) !== undefined);
+  expect([await pay(d, 2, 5), await pay(d, 3, 4)]).toEqual(['total', 'signed']);
 });
