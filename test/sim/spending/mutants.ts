@@ -13,7 +13,7 @@ const mutant = (
 });
 
 export const SPENDING_MUTANTS: readonly SessionMutant[] = [
-  mutant('a holder gives its lock to several requesters', 14, [
+  mutant('a holder gives its lock to several requesters', 142, [
     'replica.ts',
     'const lease = lock ? await this.#acquire(from) : undefined;',
     "const lease = lock ? (this.#lease ??= { token: 'x', cancelTimer() {} }) : undefined;",
