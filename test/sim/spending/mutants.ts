@@ -33,17 +33,17 @@ export const SPENDING_MUTANTS: readonly SessionMutant[] = [
     'await this.flush();\n    return',
     'return',
   ]),
-  mutant('a holder does not count what it signs', 3, [
+  mutant('a holder does not count what it signs', 7, [
     'service.ts',
     'const entries = entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now()));',
     'const entries = [];',
   ]),
-  mutant('a holder uses its share before the payment is on disk', 7, [
+  mutant('a holder uses its share before the payment is on disk', 31, [
     'service.ts',
     'throw otherRules();\n    await replica.flush();',
     'throw otherRules();',
   ]),
-  mutant("a liar's entry replaces a larger one", 3, [
+  mutant("a liar's entry replaces a larger one", 55, [
     'ledger.ts',
     'const known = this.#rows.get(entryKey({ account, id }));',
     'const known = this.#rows.get(entryKey({ account, id }));\nif (known && amount < known.amount) this.#sums.set(account, this.#sums.get(account) + amount - known.amount), (known.amount = amount);',
