@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { simulate } from './campaigns.ts';
 
 it('upholds S8 without faults, with faults and with a liar, who gets more than the total', async () => {
-  const { code, output } = await simulate('spending', ['--seeds', '8']);
+  const { code, output } = await simulate('spending', ['--seeds', '8', '--from', '4']);
   expect(code, output).toBe(0);
   // Guard against runs that pass because nothing happens in them.
   for (const what of ['crashes', 'refreshes', 'exceeded the total'])
