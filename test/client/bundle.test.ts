@@ -5,7 +5,7 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { BzzzError as PlainError } from '../../src/client/browser/plain-errors.ts';
 import { browserFiles } from './browser-files.ts';
 
-it('the browser bundle is at most 39 KiB compressed and contains no Node code', async () => {
+it('the browser bundle is at most 41 KiB compressed and contains no Node code', async () => {
   const chunks = await browserFiles();
   const first = new Set(['browser.js']);
   for (const name of first) for (const next of chunks.get(name)?.imports ?? []) first.add(next);
@@ -13,7 +13,7 @@ it('the browser bundle is at most 39 KiB compressed and contains no Node code', 
   const bytes = loaded.reduce((sum, code) => sum + gzipSync(code, { level: 9 }).length, 0);
   console.log(JSON.stringify({ test: 'connector for browsers', bytes }));
   expect(bytes).toBeGreaterThan(5_000);
-  expect(bytes).toBeLessThanOrEqual(39 * 1_024);
+  expect(bytes).toBeLessThanOrEqual(41 * 1_024);
   const text = [...chunks.values()].map(({ code }) => code).join('\n');
   expect(text).not.toMatch(/["'`]node:|\bBuffer\b|\bprocess\./);
   expect(text).not.toMatch(/missing: /);

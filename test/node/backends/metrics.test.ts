@@ -34,6 +34,7 @@ describe('the Prometheus text', () => {
       'bzzz_session_seconds_total{kind="sign",state="completed"} 0.5',
       'bzzz_session_phases_total{kind="keygen",phase="storing"} 1',
       'bzzz_session_phase_seconds_total{kind="keygen",phase="storing"} 0.04',
+      'bzzz_refused_requests_total{key="wallet",rule="total",role="requester"} 5',
       'bzzz_content_stored_bytes 4096',
       'bzzz_contents 3',
       'bzzz_contents_incomplete 1',
