@@ -146,7 +146,7 @@ export const LIMITS = {
   rateBuckets: 16_384,
   /** The longest period of a total in a signing rule. */
   totalPeriodMs: 366 * 86_400_000,
-  /** The payments that a host counts toward totals, once for each total. One creator's keys can have half. */
+  /** The payments that a host counts toward totals, once for each total. One key can have a third. */
   ledgerEntries: 1_000_000,
   /** Messages up to this size are passed to an external policy program. */
   policyMessageBytes: 65_536,

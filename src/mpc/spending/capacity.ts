@@ -1,9 +1,8 @@
 /**
- * Limits the memory that ledgers take. The keys that one host created may grow while they have less than
- * the free space, so a host that fills its own keys' ledgers leaves room for the others.
+ * Limits the memory that ledgers take, by fair shares on two levels. The keys of one *group* leave at least
+ * half of the free space to other groups, and one key leaves room for the others of its group.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 
 /** One ledger's view of the capacity. */
@@ -15,7 +14,8 @@ export interface Quota {
 
 export class Capacity {
   readonly #shrink: () => void;
-  readonly #byCreator = new Map<PeerId, number>();
+  readonly #byGroup = new Map<string, number>();
+  readonly #byKey = new Map<string, number>();
   #free: number;
 
   /**
@@ -27,21 +27,32 @@ export class Capacity {
     this.#shrink = shrink;
   }
 
-  quotaOf(creator: PeerId): Quota {
-    const used = (): number => this.#byCreator.get(creator) ?? 0;
+  /**
+   * @param key its ID. Whoever makes up a key also chooses its name.
+   * @param group the party that can create more such keys.
+   */
+  quotaOf(key: string, group: string): Quota {
+    const ofKey = (): number => this.#byKey.get(key) ?? 0;
+    const ofGroup = (): number => this.#byGroup.get(group) ?? 0;
+    const hasRoom = (): boolean => ofKey() + ofGroup() < this.#free;
     return {
       grow: (entries) => {
-        this.#byCreator.set(creator, used() + entries);
+        this.#byKey.set(key, ofKey() + entries);
+        this.#byGroup.set(group, ofGroup() + entries);
         this.#free -= entries;
       },
       check: () => {
-        if (used() >= this.#free) this.#shrink();
-        if (used() < this.#free) return;
-        const message = `this host cannot count more than ${used()} payments of the keys that ${creator} created`;
-        throw new BzzzError('BUSY', message, {
-          hint: 'shorten the periods of their totals, or retire those keys that you do not use',
-        });
+        if (!hasRoom()) this.#shrink();
+        if (!hasRoom()) throw this.#full();
       },
     };
+  }
+
+  #full(): BzzzError {
+    const [key, entries] = [...this.#byKey].reduce((a, b) => (b[1] > a[1] ? b : a));
+    const message = `this host cannot count more payments; key ${key} has the most, ${entries}`;
+    return new BzzzError('BUSY', message, {
+      hint: "shorten the periods of that key's totals, or run `bzzz key stop` for it on each host",
+    });
   }
 }

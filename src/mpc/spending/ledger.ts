@@ -153,11 +153,12 @@ export class Ledger {
       this.#log = this.#log.filter((row) => this.#isCurrent(row));
   }
 
-  /** Removes the entries of all other accounts. */
-  retain(accounts: { has(account: string): boolean }): void {
-    if (this.#sums.keys().every((account) => accounts.has(account))) return;
+  /** Removes the entries of all other accounts, and returns whether there were any. */
+  retain(accounts: { has(account: string): boolean }): boolean {
+    if (this.#sums.keys().every((account) => accounts.has(account))) return false;
     for (const row of this.#byExpiry) if (!accounts.has(row.account)) this.#remove(row);
     this.#byExpiry = this.#byExpiry.filter((row) => this.#isCurrent(row));
+    return true;
   }
 
   #isCurrent(row: Row): boolean {

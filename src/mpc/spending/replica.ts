@@ -53,6 +53,7 @@ export class Replica {
   readonly #log: string;
   readonly #lock = new Semaphore(1, MAX_WAITING);
   #lease: Lease | undefined;
+  #evictions = 0;
   /** The keys of the entries whose rows are outdated. */
   readonly #dirty = new Set<string>();
   readonly #writes = new Set<Promise<void>>();
@@ -80,6 +81,11 @@ export class Replica {
     return { log: this.#log, position: this.ledger.end };
   }
 
+  /** Changes whenever entries are removed early. Other hosts' logs must then be read again. */
+  get evictions(): number {
+    return this.#evictions;
+  }
+
   get isLocked(): boolean {
     return this.#lease !== undefined;
   }
@@ -87,7 +93,7 @@ export class Replica {
   /** Removes the entries that have expired, and those of former rules. */
   shrink(): void {
     this.ledger.expire(this.#env.clock.now());
-    this.ledger.retain(this.periods());
+    if (this.ledger.retain(this.periods())) this.#evictions++;
   }
 
   /** Reads the stored entries. A clock that was set back cannot extend one beyond its period. */

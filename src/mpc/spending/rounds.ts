@@ -60,9 +60,10 @@ export class Rounds {
   readonly #replica: Replica;
   readonly #name: { readonly keyId: KeyId; readonly kind: LedgerKind };
   readonly #cursors = new Map<PeerId, { readonly cursor: Cursor; readonly periods: Periods }>();
-  readonly #failedAt = new Map<PeerId, number>();
+  readonly #failures = new Map<PeerId, { readonly at: number; readonly reason: string }>();
   readonly #waiting = new Set<Waiting>();
   #isRunning = false;
+  #evictions = 0;
 
   constructor(deps: RoundDeps, replica: Replica, keyId: KeyId, kind: LedgerKind) {
     this.#deps = deps;
@@ -73,6 +74,13 @@ export class Rounds {
   /** The connected holders that have not failed recently. */
   working(key: KeyInfo): readonly PeerId[] {
     return this.#connected(key).filter((peer) => !this.#hasFailed(peer));
+  }
+
+  /** Why holders have failed recently, one line for each. */
+  failures(): readonly string[] {
+    return [...this.#failures].flatMap(([peer, { reason }]) =>
+      this.#hasFailed(peer) ? `${peer}: ${reason}` : [],
+    );
   }
 
   /** The holders that can take part now, best first. */
@@ -184,7 +192,7 @@ export class Rounds {
         // If the rules have changed meanwhile, entries may have been skipped.
         if (periods !== this.#replica.periods()) continue;
         this.#cursors.set(peer, { cursor: response.cursor, periods });
-        if (!lock) this.#failedAt.delete(peer);
+        if (!lock) this.#failures.delete(peer);
         if (response.isEnd && (!lock || response.token !== null)) return response;
         if (clock.now() > giveUpAt) break;
       }
@@ -197,6 +205,8 @@ export class Rounds {
 
   /** Entries of unknown accounts were skipped, so a new account needs the whole log again. */
   #cursorOf(peer: PeerId, current: Periods): Cursor {
+    if (this.#evictions !== this.#replica.evictions) this.#cursors.clear();
+    this.#evictions = this.#replica.evictions;
     const { cursor = START, periods = current } = this.#cursors.get(peer) ?? {};
     const isValid = periods === current || current.keys().every((account) => periods.has(account));
     return isValid ? cursor : START;
@@ -219,11 +229,11 @@ export class Rounds {
   }
 
   #fail(peer: PeerId, reason: string): void {
-    this.#failedAt.set(peer, this.#deps.clock.now());
+    this.#failures.set(peer, { at: this.#deps.clock.now(), reason });
     this.#deps.log.debug({ peer, ...this.#name }, `could not use a holder's ledger: ${reason}`);
   }
 
   #hasFailed(peer: PeerId): boolean {
-    return this.#deps.clock.now() - (this.#failedAt.get(peer) ?? -Infinity) < AVOID_MS;
+    return this.#deps.clock.now() - (this.#failures.get(peer)?.at ?? -Infinity) < AVOID_MS;
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { AccessLists } from '../../access/replication/service.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { memoizeLast } from '../../base/memoize.ts';
 import { pause } from '../../base/pause.ts';
@@ -13,6 +13,7 @@ import type { Cancel, KeyValue } from '../../base/ports.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { Keyring } from '../keys/keyring.ts';
+import type { StoppedKeys } from '../keys/stopped-keys.ts';
 import { checkMember, checkRequester } from '../policy/policy.ts';
 import { allTotals, type Payment, type Total } from '../policy/rule-sets.ts';
 import { refusalHint, tooFewHolders } from '../request-errors.ts';
@@ -27,6 +28,7 @@ interface Deps extends RoundDeps {
   readonly ledgers: KeyValue;
   readonly keyring: Pick<Keyring, 'get' | 'byId'>;
   readonly access?: { readonly lists: Pick<AccessLists, 'current'> };
+  readonly stops: Pick<StoppedKeys, 'isStopped'>;
   readonly roster: () => RosterView;
 }
 
@@ -263,7 +265,12 @@ export class Spending {
 
   #newCapacity(): Capacity {
     return new Capacity(LIMITS.ledgerEntries, () => {
-      for (const replica of this.#replicas) replica.shrink();
+      for (const replica of this.#replicas) {
+        replica.shrink();
+        replica.flush().catch((thrown: unknown) => {
+          this.#deps.log.warn({}, `could not delete old payments: ${toBzzzError(thrown).message}`);
+        });
+      }
     });
   }
 
@@ -271,13 +278,16 @@ export class Spending {
     return allTotals(key, this.#deps.access?.lists.current?.list);
   }
 
-  /** The function returns the same object until the key or the access list changes. */
+  /**
+   * The function returns the same object until the key or the access list changes. A stopped key has no
+   * accounts, so that an operator can free its memory without the consent of its other holders.
+   */
   #periodsOf(keyId: KeyId, kind: LedgerKind): () => Periods {
-    const { keyring, access } = this.#deps;
+    const { keyring, access, stops } = this.#deps;
     const cached = memoizeLast<Periods>();
     return () => {
       const entry = keyring.byId(keyId);
-      const key = entry?.retirement ? undefined : entry?.key;
+      const key = entry?.retirement || stops.isStopped(keyId) ? undefined : entry?.key;
       return cached([key, access?.lists.current?.list], () => {
         if (kind === 'rate') return new Map(key?.limits?.perMinute ? [[REQUESTS, MINUTE_MS]] : []);
         const totals = key ? this.#totalsOf(key) : [];
@@ -291,8 +301,11 @@ export class Spending {
     const name = `${keyId}/${kind}`;
     const open = async (): Promise<Book> => {
       // The rows of a forgotten key stay on disk until they expire.
-      const creator = this.#deps.keyring.byId(keyId)?.creator ?? this.#deps.self;
-      const quota = this.#capacities[kind].quotaOf(creator);
+      const { key, creator = '' } = this.#deps.keyring.byId(keyId) ?? {};
+      const quota = this.#capacities[kind].quotaOf(
+        keyId,
+        key?.owner ? `keys:${key.owner.prefix}` : creator,
+      );
       const kv = kind === 'totals' ? this.#deps.ledgers.sub(keyId) : undefined;
       const replica = new Replica(this.#deps, kv, this.#periodsOf(keyId, kind), quota);
       await replica.load().catch((thrown: unknown) => {
@@ -311,7 +324,10 @@ function noQuorum(key: KeyInfo, rounds: Rounds): BzzzError {
   const missing = key.parties.map(({ peerId }) => peerId).filter((one) => !working.includes(one));
   const [need, have] = [majorityOf(key), working.length];
   return tooFewHolders(`only ${have} of ${need} required holders can count the payment`, {
-    why: `key ${key.name} has a total, which a majority of its holders must count`,
+    why: [
+      `key ${key.name} has a total, which a majority of its holders must count`,
+      ...rounds.failures(),
+    ].join('; '),
     need,
     have,
     missing,

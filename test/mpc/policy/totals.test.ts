@@ -1,6 +1,5 @@
 /** Tests how rules with totals and approvals apply to a message, and the ledger that counts them. */
 import { expect, it } from 'vitest';
-import type { PeerId } from '../../../src/base/brands.ts';
 import { ruleApprovals } from '../../../src/mpc/keys/key-labels.ts';
 import { FORMAT_LIMITS } from '../../../src/mpc/policy/formats/limits.ts';
 import { newRules } from '../../../src/mpc/policy/formats/new-rules.ts';
@@ -167,16 +166,16 @@ it('accepts a total in place of the limits on one payment, but not one for sever
   expect(check(tokens)).toThrow('every token');
 });
 
-it("refuses payments when a creator's memory is full, until the rule that filled it is gone", () => {
-  const capacity = new Capacity(4, () => replica.shrink());
+it("refuses payments when a key's memory is full, until the rule that filled it is gone", () => {
+  const capacity = new Capacity(6, () => replica.shrink());
   let periods = new Map([['old', HOUR]]);
   const env = { clock: testClock(), random: testRandom('ledger') };
-  const replica = new Replica(env, undefined, () => periods, capacity.quotaOf('attic' as PeerId));
+  const replica = new Replica(env, undefined, () => periods, capacity.quotaOf('junk', 'attic'));
   const add = (account: string, id: string) =>
     replica.add([{ account, id, amount: 1n, until: Number.POSITIVE_INFINITY }]);
   expect([add('old', 'a'), add('old', 'b')]).toEqual([true, true]);
-  expect(() => add('old', 'c')).toThrow('cannot count more than 2 payments');
-  expect(capacity.quotaOf('cellar' as PeerId).check).not.toThrow();
+  expect(() => add('old', 'c')).toThrow('key junk has the most, 2');
+  expect(capacity.quotaOf('wallet', 'attic').check).not.toThrow();
   periods = new Map([['new', HOUR]]);
   expect([add('new', 'c'), replica.ledger.spent('old', 0)]).toEqual([true, 0n]);
 });
