@@ -12,10 +12,14 @@ export interface Quota {
   check(): void;
 }
 
+interface Group {
+  entries: number;
+  readonly byKey: Map<string, number>;
+}
+
 export class Capacity {
   readonly #shrink: () => void;
-  readonly #byGroup = new Map<string, number>();
-  readonly #byKey = new Map<string, number>();
+  readonly #groups = new Map<string, Group>();
   #free: number;
 
   /**
@@ -29,30 +33,31 @@ export class Capacity {
 
   /**
    * @param key its ID. Whoever makes up a key also chooses its name.
-   * @param group the party that can create more such keys.
+   * @param name identifies the party that can create more such keys.
    */
-  quotaOf(key: string, group: string): Quota {
-    const ofKey = (): number => this.#byKey.get(key) ?? 0;
-    const ofGroup = (): number => this.#byGroup.get(group) ?? 0;
-    const hasRoom = (): boolean => ofKey() + ofGroup() < this.#free;
+  quotaOf(key: string, name: string): Quota {
+    const group = this.#groups.getOrInsertComputed(name, () => ({ entries: 0, byKey: new Map() }));
+    const ofKey = (): number => group.byKey.get(key) ?? 0;
+    const hasRoom = (): boolean => ofKey() + group.entries < this.#free;
     return {
       grow: (entries) => {
-        this.#byKey.set(key, ofKey() + entries);
-        this.#byGroup.set(group, ofGroup() + entries);
+        group.byKey.set(key, ofKey() + entries);
+        group.entries += entries;
         this.#free -= entries;
       },
       check: () => {
         if (!hasRoom()) this.#shrink();
-        if (!hasRoom()) throw this.#full();
+        if (!hasRoom()) throw full(group);
       },
     };
   }
+}
 
-  #full(): BzzzError {
-    const [key, entries] = [...this.#byKey].reduce((a, b) => (b[1] > a[1] ? b : a));
-    const message = `this host cannot count more payments; key ${key} has the most, ${entries}`;
-    return new BzzzError('BUSY', message, {
-      hint: "shorten the periods of that key's totals, or run `bzzz key stop` for it on each host",
-    });
-  }
+/** Lists several keys, because the largest may be the real wallet. It names none of another group. */
+function full({ byKey }: Group): BzzzError {
+  const largest = [...byKey].sort(([, a], [, b]) => b - a).slice(0, 3);
+  const counts = largest.map(([key, entries]) => `${key.slice(0, 16)} has ${entries}`).join(', ');
+  return new BzzzError('BUSY', `this host cannot count more payments; key ${counts}`, {
+    hint: 'retire the keys in `bzzz key ls` that nobody uses, or shorten the periods of the totals, which starts a new count',
+  });
 }

@@ -13,7 +13,6 @@ import type { Cancel, KeyValue } from '../../base/ports.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { Keyring } from '../keys/keyring.ts';
-import type { StoppedKeys } from '../keys/stopped-keys.ts';
 import { checkMember, checkRequester } from '../policy/policy.ts';
 import { allTotals, type Payment, type Total } from '../policy/rule-sets.ts';
 import { refusalHint, tooFewHolders } from '../request-errors.ts';
@@ -28,7 +27,6 @@ interface Deps extends RoundDeps {
   readonly ledgers: KeyValue;
   readonly keyring: Pick<Keyring, 'get' | 'byId'>;
   readonly access?: { readonly lists: Pick<AccessLists, 'current'> };
-  readonly stops: Pick<StoppedKeys, 'isStopped'>;
   readonly roster: () => RosterView;
 }
 
@@ -74,6 +72,14 @@ function entriesOf(key: KeyInfo, plan: Plan): readonly Entry[] {
 async function firstLedger(ledgers: KeyValue, from: string): Promise<KeyId | undefined> {
   for await (const [row] of ledgers.entries('', from)) return row.split('!')[0] as KeyId;
   return undefined;
+}
+
+/** Ephemeral keys cannot be retired or forgotten, so they share their memory with no other keys. */
+function groupOf(entry: KeyEntry | undefined): string {
+  if (entry === undefined) return 'forgotten';
+  const { parties, threshold, owner } = entry.key;
+  if (parties.filter(({ role }) => role === 'persistent').length < threshold) return 'ephemeral';
+  return owner ? `keys:${owner.prefix}` : entry.creator;
 }
 
 export class Spending {
@@ -279,15 +285,15 @@ export class Spending {
   }
 
   /**
-   * The function returns the same object until the key or the access list changes. A stopped key has no
-   * accounts, so that an operator can free its memory without the consent of its other holders.
+   * The function returns the same object until the key or the access list changes. A stopped key keeps its
+   * accounts, or stopping and starting it could reset its totals.
    */
   #periodsOf(keyId: KeyId, kind: LedgerKind): () => Periods {
-    const { keyring, access, stops } = this.#deps;
+    const { keyring, access } = this.#deps;
     const cached = memoizeLast<Periods>();
     return () => {
       const entry = keyring.byId(keyId);
-      const key = entry?.retirement || stops.isStopped(keyId) ? undefined : entry?.key;
+      const key = entry?.retirement ? undefined : entry?.key;
       return cached([key, access?.lists.current?.list], () => {
         if (kind === 'rate') return new Map(key?.limits?.perMinute ? [[REQUESTS, MINUTE_MS]] : []);
         const totals = key ? this.#totalsOf(key) : [];
@@ -301,11 +307,8 @@ export class Spending {
     const name = `${keyId}/${kind}`;
     const open = async (): Promise<Book> => {
       // The rows of a forgotten key stay on disk until they expire.
-      const { key, creator = '' } = this.#deps.keyring.byId(keyId) ?? {};
-      const quota = this.#capacities[kind].quotaOf(
-        keyId,
-        key?.owner ? `keys:${key.owner.prefix}` : creator,
-      );
+      const group = groupOf(this.#deps.keyring.byId(keyId));
+      const quota = this.#capacities[kind].quotaOf(keyId, group);
       const kv = kind === 'totals' ? this.#deps.ledgers.sub(keyId) : undefined;
       const replica = new Replica(this.#deps, kv, this.#periodsOf(keyId, kind), quota);
       await replica.load().catch((thrown: unknown) => {
@@ -328,6 +331,9 @@ function noQuorum(key: KeyInfo, rounds: Rounds): BzzzError {
       `key ${key.name} has a total, which a majority of its holders must count`,
       ...rounds.failures(),
     ].join('; '),
+    ...(rounds.failures().length > 0 && {
+      hint: 'resolve the reasons above, or run `bzzz doctor`',
+    }),
     need,
     have,
     missing,

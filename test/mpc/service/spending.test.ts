@@ -208,10 +208,11 @@ it('counts again for a key that a requester had forgotten when it restarted', as
   expect([await pay(d, 2, 5), await pay(d, 3, 4)]).toEqual(['total', 'signed']);
 });
 
-it('stores no entries for a stopped key, and copies them once it is in use again', async () => {
+it('S8: keeps counting for a key that is stopped', async () => {
   const { a, c } = await start();
   await c.party.stopKey(key);
-  expect([await pay(a, 1, 6), rowsOf(c)]).toEqual(['signed', []]);
+  expect(await pay(a, 1, 6)).toBe('signed');
+  await until('the stopped host has the payment', () => rowsOf(c).length > 0);
   await c.party.startKey(key);
   expect(await pay(c, 2, 5)).toBe('total');
 });
