@@ -12,6 +12,8 @@ export interface Quota {
   check(): void;
 }
 
+const LISTED_KEYS = 20;
+
 interface Group {
   entries: number;
   readonly byKey: Map<string, number>;
@@ -47,17 +49,19 @@ export class Capacity {
       },
       check: () => {
         if (!hasRoom()) this.#shrink();
-        if (!hasRoom()) throw full(group);
+        if (hasRoom()) return;
+        // The caller may not know the keys that are to blame.
+        throw new BzzzError('BUSY', 'this host cannot count more payments', {
+          hint: 'search its log for "short of room", which lists the keys that take the most',
+        });
       },
     };
   }
-}
 
-/** Lists several keys, because the largest may be the real wallet. It names none of another group. */
-function full({ byKey }: Group): BzzzError {
-  const largest = [...byKey].sort(([, a], [, b]) => b - a).slice(0, 3);
-  const counts = largest.map(([key, entries]) => `${key.slice(0, 16)} has ${entries}`).join(', ');
-  return new BzzzError('BUSY', `this host cannot count more payments; key ${counts}`, {
-    hint: 'retire the keys in `bzzz key ls` that nobody uses, or shorten the periods of the totals, which starts a new count',
-  });
+  /** Returns the keys with the most entries, by their IDs. */
+  largest(): Readonly<Record<string, number>> {
+    const keys = [...this.#groups.values()].flatMap(({ byKey }) => [...byKey]);
+    const used = keys.filter(([, entries]) => entries > 0).sort(([, a], [, b]) => b - a);
+    return Object.fromEntries(used.slice(0, LISTED_KEYS));
+  }
 }

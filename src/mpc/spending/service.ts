@@ -74,12 +74,19 @@ async function firstLedger(ledgers: KeyValue, from: string): Promise<KeyId | und
   return undefined;
 }
 
-/** Ephemeral keys cannot be retired or forgotten, so they share their memory with no other keys. */
-function groupOf(entry: KeyEntry | undefined): string {
-  if (entry === undefined) return 'forgotten';
-  const { parties, threshold, owner } = entry.key;
-  if (parties.filter(({ role }) => role === 'persistent').length < threshold) return 'ephemeral';
-  return owner ? `keys:${owner.prefix}` : entry.creator;
+const groupOf = (entry: KeyEntry | undefined): string =>
+  entry?.key.owner ? `keys:${entry.key.owner.prefix}` : (entry?.creator ?? 'forgotten');
+
+/** Such a key can be neither changed nor retired, so nothing could free the memory of its ledger. */
+const isEphemeral = ({ parties, threshold }: KeyInfo): boolean =>
+  parties.filter(({ role }) => role === 'persistent').length < threshold;
+
+/** @throws NOT_SUPPORTED. */
+function checkCountable(key: KeyInfo): void {
+  if (!isEphemeral(key)) return;
+  throw new BzzzError('NOT_SUPPORTED', `key ${key.name} is ephemeral, and cannot have totals`, {
+    hint: 'use a key that has a threshold of persistent holders',
+  });
 }
 
 export class Spending {
@@ -138,6 +145,7 @@ export class Spending {
   async reserve(key: KeyInfo, payment: Payment, { deadline, signal }: Client): Promise<void> {
     const { clock } = this.#deps;
     const { replica, rounds } = await this.#book(key.keyId, 'totals');
+    checkCountable(key);
     const giveUpAt = Math.min(deadline, clock.now() + QUORUM_WAIT_MS);
     // Other hosts can only add to what this one knows, so a refusal needs no round.
     let plan = replica.ledger.plan(payment, clock.now());
@@ -159,6 +167,7 @@ export class Spending {
    * @throws REFUSED_BY_POLICY, BUSY, DISK_FAILED.
    */
   async charge(key: KeyInfo, payment: Payment): Promise<void> {
+    checkCountable(key);
     const { replica } = await this.#book(key.keyId, 'totals');
     const entries = entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now()));
     if (!replica.add(entries)) throw otherRules();
@@ -170,6 +179,7 @@ export class Spending {
    * @throws REFUSED_BY_POLICY.
    */
   async check(key: KeyInfo, payment: Payment): Promise<void> {
+    checkCountable(key);
     const { replica, rounds } = await this.#book(key.keyId, 'totals');
     await rounds.catchUp(rounds.working(key));
     entriesOf(key, replica.ledger.plan(payment, this.#deps.clock.now()));
@@ -270,18 +280,24 @@ export class Spending {
   }
 
   #newCapacity(): Capacity {
-    return new Capacity(LIMITS.ledgerEntries, () => {
+    let reportedAt = Number.NEGATIVE_INFINITY;
+    const capacity = new Capacity(LIMITS.ledgerEntries, () => {
+      const { clock, log } = this.#deps;
       for (const replica of this.#replicas) {
         replica.shrink();
         replica.flush().catch((thrown: unknown) => {
-          this.#deps.log.warn({}, `could not delete old payments: ${toBzzzError(thrown).message}`);
+          log.warn({}, `could not delete old payments: ${toBzzzError(thrown).message}`);
         });
       }
+      if (clock.now() - reportedAt < MINUTE_MS) return;
+      reportedAt = clock.now();
+      log.warn({ largest: capacity.largest() }, 'the ledgers of totals are short of room');
     });
+    return capacity;
   }
 
   #totalsOf(key: KeyInfo): readonly Total[] {
-    return allTotals(key, this.#deps.access?.lists.current?.list);
+    return isEphemeral(key) ? [] : allTotals(key, this.#deps.access?.lists.current?.list);
   }
 
   /**

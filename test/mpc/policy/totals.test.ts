@@ -174,7 +174,8 @@ it("refuses payments when a key's memory is full, until the rule that filled it 
   const add = (account: string, id: string) =>
     replica.add([{ account, id, amount: 1n, until: Number.POSITIVE_INFINITY }]);
   expect([add('old', 'a'), add('old', 'b')]).toEqual([true, true]);
-  expect(() => add('old', 'c')).toThrow('key junk has 2');
+  expect(() => add('old', 'c')).toThrow('cannot count more payments');
+  expect(capacity.largest()).toEqual({ junk: 2 });
   expect(capacity.quotaOf('wallet', 'attic').check).not.toThrow();
   periods = new Map([['new', HOUR]]);
   expect([add('new', 'c'), replica.ledger.spent('old', 0)]).toEqual([true, 0n]);

@@ -216,3 +216,16 @@ it('S8: keeps counting for a key that is stopped', async () => {
   await c.party.startKey(key);
   expect(await pay(c, 2, 5)).toBe('total');
 });
+
+it('refuses a payment under a total with an ephemeral key', async () => {
+  const rules = {
+    allow: [`sol-tx:${TEN}`],
+    ephemeral: true,
+    composition: { persistent: 1, temporary: 2 },
+  };
+  const { cluster } = await KeyFixture.start(3, rules, {
+    roles: ['persistent', 'temporary', 'temporary'],
+  });
+  onTestFinished(() => cluster.stop());
+  expect(await pay(cluster.node(0), 1)).toBe('NOT_SUPPORTED');
+});
