@@ -513,6 +513,7 @@ describe('routes', () => {
     expect(unbounded.map(({ operation }) => operation.audit?.action)).toEqual([
       'key.verify',
       'key.sign',
+      'key.sign',
       'key.verify',
       'key.encrypt',
       'key.decrypt',
@@ -539,6 +540,7 @@ describe('routes', () => {
     expect(actions.filter((action, i) => actions.indexOf(action) < i)).toEqual([
       'roster.approve',
       'key.create',
+      'key.sign',
       'key.verify',
       'key.sign',
       'key.sign',

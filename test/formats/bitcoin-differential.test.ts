@@ -181,6 +181,7 @@ it('allows every ordinary payment, and displays what it accepts as the libraries
     accepted++;
     compare(mutated, spend);
   });
-  await fc.assert(property, { numRuns, seed });
+  // Shrinking a counterexample takes far longer than the run.
+  await fc.assert(property, { numRuns, seed, endOnFailure: true });
   expect(accepted).toBeGreaterThan(numRuns / 20);
 }, 3_600_000);

@@ -170,6 +170,11 @@ describe('a PSBT', () => {
     ['a repeated field', spliced(-1, 0, 1, 0xaa, 0, 1, 0xaa, 0), 'not canonical'],
     ['version 2', spliced(5, 0, 1, 0xfb, 4, 2, 0, 0, 0), 'only version 0'],
     ['an unknown network', psbtOf([COIN], [shop(BTC)], 'play money'), 'unknown network'],
+    [
+      'a coin that is spent twice',
+      psbtOf([COIN, withFields(COIN, { index: 0 })], [shop(BTC)]),
+      'a coin twice',
+    ],
     ['a negative fee', psbtOf([COIN], [shop(4n * BTC)]), 'outputs exceed its inputs'],
     ['no input of the key', psbtOf([thief(BTC)], [shop(1n)]), 'none of its inputs'],
     [

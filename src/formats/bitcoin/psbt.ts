@@ -140,6 +140,8 @@ export function decodePsbt(bytes: Uint8Array): Psbt {
   if (!reader.complete) throw invalidPsbt('it is truncated, or its encoding is not canonical');
   if (inputFields.length === 0 || outputs.length === 0)
     throw invalidPsbt('it needs at least one input and one output');
+  if (new Set(transaction.inputs.map(({ outpoint }) => outpoint.toHex())).size < inputFields.length)
+    throw invalidPsbt('it spends a coin twice');
   const inputs = inputFields.map(readInput);
   const available = sumOf(inputs.map(({ spent }) => spent));
   if (available > MAX_SATOSHIS) throw invalidPsbt('its inputs exceed 21 million BTC');
