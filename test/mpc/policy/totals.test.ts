@@ -1,5 +1,7 @@
 /** Tests how rules with totals and approvals apply to a message, and the ledger that counts them. */
-import { expect, it } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import { expect, it, vi } from 'vitest';
+import type { KeyId, PeerId } from '../../../src/base/brands.ts';
 import { ruleApprovals } from '../../../src/mpc/keys/key-labels.ts';
 import { FORMAT_LIMITS } from '../../../src/mpc/policy/formats/limits.ts';
 import { newRules } from '../../../src/mpc/policy/formats/new-rules.ts';
@@ -8,9 +10,9 @@ import type { SigningRequest } from '../../../src/mpc/policy/request.ts';
 import { approvalLevels, paymentOf, ruleSetsOf } from '../../../src/mpc/policy/rule-sets.ts';
 import { Capacity } from '../../../src/mpc/spending/capacity.ts';
 import { Ledger } from '../../../src/mpc/spending/ledger.ts';
-import { Replica } from '../../../src/mpc/spending/replica.ts';
+import { LEASE_MS, Replica } from '../../../src/mpc/spending/replica.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
-import { testClock, testRandom } from '../../support/world.ts';
+import { memoryKeyValue, testClock, testRandom } from '../../support/world.ts';
 
 const HOUR = 3_600_000;
 const COLD = 'Bxzw9Lnn3GZaUC4BrxSniYjq23oeEbpn58PYuNnyk8Kg';
@@ -179,4 +181,30 @@ it("refuses payments when a key's memory is full, until the rule that filled it 
   expect(capacity.quotaOf('wallet', 'attic').check).not.toThrow();
   periods = new Map([['new', HOUR]]);
   expect([add('new', 'c'), replica.ledger.spent('old', 0)]).toEqual([true, 0n]);
+});
+
+it('S8: confirms a write only under the current lock, and once it is on disk', async () => {
+  const [clock, kv, onDisk] = [testClock(), memoryKeyValue(), Promise.withResolvers<void>()];
+  const batch = vi.spyOn(kv, 'batch').mockReturnValue(onDisk.promise);
+  const periods = new Map([['a', HOUR]]);
+  const quota = new Capacity(100, () => {}).quotaOf('wallet', 'attic');
+  const replica = new Replica({ clock, random: testRandom('lock') }, kv, () => periods, quota);
+  const [attic, cellar] = ['attic' as PeerId, 'cellar' as PeerId];
+  const ledger = { keyId: 'k' as KeyId, kind: 'totals' } as const;
+  const lock = async (peer: PeerId) =>
+    (await replica.read(peer, { ...ledger, cursor: replica.end, lock: true })).token;
+  const expired = await lock(attic);
+  clock.advance(LEASE_MS);
+  const current = await lock(cellar);
+  const late = await replica.write(attic, { ...ledger, entries: [], token: expired });
+  expect(late).toEqual({ wasLocked: false });
+  const write = replica.write(cellar, {
+    ...ledger,
+    entries: [['a', 'x', '1', HOUR]],
+    token: current,
+  });
+  expect(await Promise.race([write, setImmediate('waiting')])).toBe('waiting');
+  expect(batch).toHaveBeenCalledWith(expect.anything(), { sync: true });
+  onDisk.resolve();
+  expect(await write).toEqual({ wasLocked: true });
 });

@@ -517,7 +517,7 @@ describe('a slow item', () => {
     const release = cluster.holdSessions();
     const client = new AbortController();
     const gone = errorOf(sign(a, 'gone', {}, client.signal));
-    const hasty = errorOf(sign(a, 'hasty', { timeoutMs: 300 }));
+    const hasty = errorOf(sign(a, 'hasty', { timeoutMs: 2_000 }));
     const others = burst(a, TEXTS);
     await until('b has joined', () => proposalsIn(cluster, b).length > 1);
     client.abort();

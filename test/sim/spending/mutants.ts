@@ -18,17 +18,12 @@ export const SPENDING_MUTANTS: readonly SessionMutant[] = [
     'const lease = lock ? await this.#acquire(from) : undefined;',
     "const lease = lock ? (this.#lease ??= { token: 'x', cancelTimer() {} }) : undefined;",
   ]),
-  mutant('a write does not check the lock', 122, [
-    'replica.ts',
-    'return { wasLocked };',
-    'return { wasLocked: true };',
-  ]),
   mutant('a minority of the holders is a quorum', 6, [
     'rounds.ts',
     'Math.floor(parties.length / 2) + 1',
     'Math.floor(parties.length / 2)',
   ]),
-  mutant("a holder confirms a requester's entries before they are on disk", 234, [
+  mutant("a holder confirms a requester's entries before they are on disk", 646, [
     'replica.ts',
     'await this.flush();\n    return',
     'return',
