@@ -319,11 +319,7 @@ const TOPICS: readonly Tested<readonly (keyof typeof TOPIC_BUDGETS)[]>[] = [
     'mpc/protocols/sign/ecdsa/setups',
     'are refused to hosts without a common key, and rate-limited',
   ],
-  [
-    ['mpc/decrypt'],
-    'mpc/service/decryption',
-    'counts points against the rate limit of the key',
-  ],
+  [['mpc/decrypt'], 'mpc/service/decryption', 'counts points against the rate limit of the key'],
   [
     ['mpc/import'],
     'mpc/service/import',
