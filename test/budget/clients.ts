@@ -205,9 +205,15 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/records/get': atPage,
   'GET /v1/records/history': atPage,
   'GET /v1/records/navigate': atPage,
-  'POST /v1/locks/acquire': body((n) => ({ address: page(n), owner: hex(n), ttlMs: 1_000 })),
+  'POST /v1/locks/acquire': body((n) => ({ address: page(n), owner: hex(n), ttlMs: 1_000 }), {
+    storedBytes: 4_096,
+    auditRows: 1,
+  }),
   'POST /v1/locks/renew': body((n) => ({ address: page(n), owner: hex(n), token: 1 })),
-  'POST /v1/locks/release': body((n) => ({ address: page(n), owner: hex(n), token: 1 })),
+  'POST /v1/locks/release': body((n) => ({ address: page(n), owner: hex(n), token: 1 }), {
+    storedBytes: 4_096,
+    auditRows: 1,
+  }),
   'POST /v1/records/post': write,
   'POST /v1/records/put': write,
   'GET /v1/records/query': atPage,
