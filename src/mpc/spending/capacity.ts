@@ -34,7 +34,7 @@ export class Capacity {
   }
 
   /**
-   * @param key its ID. Whoever makes up a key also chooses its name.
+   * @param key the key's ID, because names are not unique.
    * @param name identifies the party that can create more such keys.
    */
   quotaOf(key: string, name: string): Quota {

@@ -11,6 +11,7 @@ import { memoizeLast } from '../../base/memoize.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, KeyValue } from '../../base/ports.ts';
 import type { RosterView } from '../../roster/types.ts';
+import { isEphemeral } from '../keys/delegates.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import { checkMember, checkRequester } from '../policy/policy.ts';
@@ -77,11 +78,10 @@ async function firstLedger(ledgers: KeyValue, from: string): Promise<KeyId | und
 const groupOf = (entry: KeyEntry | undefined): string =>
   entry?.key.owner ? `keys:${entry.key.owner.prefix}` : (entry?.creator ?? 'forgotten');
 
-/** Such a key can be neither changed nor retired, so nothing could free the memory of its ledger. */
-const isEphemeral = ({ parties, threshold }: KeyInfo): boolean =>
-  parties.filter(({ role }) => role === 'persistent').length < threshold;
-
-/** @throws NOT_SUPPORTED. */
+/**
+ * An ephemeral key can be neither changed nor retired, so nothing could free the memory of its ledger.
+ * @throws NOT_SUPPORTED.
+ */
 function checkCountable(key: KeyInfo): void {
   if (!isEphemeral(key)) return;
   throw new BzzzError('NOT_SUPPORTED', `key ${key.name} is ephemeral, and cannot have totals`, {

@@ -76,19 +76,19 @@ export const tokenTotal: Limit = total(
   '250e6',
 );
 
-/** A total also bounds each payment, so it stands in for these limits. */
-const STAND_INS: ReadonlyMap<string, string> = new Map([
+/** A total also bounds each payment, so it can replace these limits. */
+const REPLACED_BY_TOTALS: ReadonlyMap<string, string> = new Map([
   ['value', 'total'],
   ['fee', 'total'],
   ['token-amount', 'token-total'],
 ]);
 
-/** Makes warnings treat a rule's totals as its {@link STAND_INS}. */
+/** Makes warnings accept a total in place of the limits in {@link REPLACED_BY_TOTALS}. */
 export const withTotals =
   (warnings: RuleWarnings): RuleWarnings =>
   (valuesOf) =>
     warnings((name) => {
-      const [own, totals] = [valuesOf(name), valuesOf(STAND_INS.get(name) ?? name)];
+      const [own, totals] = [valuesOf(name), valuesOf(REPLACED_BY_TOTALS.get(name) ?? name)];
       return !restricts(own) && restricts(totals) ? totals : own;
     });
 
