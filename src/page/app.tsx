@@ -11,8 +11,9 @@ import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
 import { AuditView } from './audit.tsx';
 import { CertificatesView } from './certificates.tsx';
-import { ClusterContext, useCluster } from './cluster.tsx';
+import { type Cluster, ClusterContext, useCluster } from './cluster.tsx';
 import { FilesView } from './files.tsx';
+import { Freshness } from './freshness.tsx';
 import { HostView } from './host-view.tsx';
 import { Hosts } from './hosts.tsx';
 import { KeyView } from './key-view.tsx';
@@ -21,7 +22,6 @@ import {
   headline,
   isLimited,
   type Label,
-  mayOpen,
   nameLookup,
   signedInText,
   type Tone,
@@ -30,6 +30,7 @@ import {
 import { Badge, Card, Title } from './layout.tsx';
 import { MemberChanges } from './member-changes.tsx';
 import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller.ts';
+import { may, mayOpen } from './permissions.ts';
 import { ReplacementCard } from './replacement.tsx';
 import { href, parseRoute, type Route } from './route.ts';
 import { SignatureList, ThisHost, Warnings } from './state.tsx';
@@ -107,23 +108,31 @@ export function App({ connector, refused }: Props): JSX.Element {
     if (load.state === 'refused') refused(load.why);
   }, [load, refused]);
   const overview = load.state === 'live' || load.state === 'lost' ? load.overview : undefined;
+  const isLost = load.state === 'lost';
+  const [queries] = useState<Cluster['queries']>(() => new Set());
   const cluster = useMemo(
-    () =>
+    (): Cluster | undefined =>
       overview && {
         connector,
         overview,
         nameOf: nameLookup(overview.hosts, overview.removedHosts),
+        isLost,
+        may: (ability) => may(overview, ability),
+        mayOpen: (view, id) => mayOpen(overview, view, id),
+        reload() {
+          poller.refresh(0);
+          for (const query of queries) query.reload();
+        },
+        queries,
       },
-    [connector, overview],
+    [connector, overview, isLost],
   );
   const forUser = useUserRequests();
   const pending = overview ? pendingCount(overview, forUser) : 0;
   useEffect(() => {
     if (overview !== undefined) showInTab(title(overview, pending, load.state === 'lost'));
   }, [overview, pending, load.state]);
-  const views = Object.entries(NAVIGATION).filter(([view]) =>
-    view === 'tokens' ? overview?.caller?.isOwner : mayOpen(overview?.user ?? null, view),
-  );
+  const views = Object.entries(NAVIGATION).filter(([view]) => cluster?.mayOpen(view));
   return (
     <>
       <header>
@@ -163,6 +172,7 @@ export function App({ connector, refused }: Props): JSX.Element {
             </a>
           ))}
         </nav>
+        {overview && cluster && <Freshness cluster={cluster} overviewAt={overview.receivedAt} />}
       </header>
       <main>
         <div class="out" role="status">
@@ -173,12 +183,12 @@ export function App({ connector, refused }: Props): JSX.Element {
             <a href={href('')}>Review {counted(pending, 'pending approval')}</a>
           )}
         </div>
-        {cluster && (
+        {overview && cluster && (
           <ClusterContext.Provider value={cluster}>
             <View
               key={href(route.view, route.id)}
               route={route}
-              overview={cluster.overview}
+              overview={overview}
               forUser={forUser}
               announce={announce}
             />

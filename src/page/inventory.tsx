@@ -9,7 +9,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { callerText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import type { Connector, Routes } from '../client/types.ts';
-import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
+import { HostLink, Loaded, ON_DEMAND, useCluster, useQuery } from './cluster.tsx';
 import type { Authority, Label } from './labels.ts';
 import { Badge, Card, Time } from './layout.tsx';
 import { Text } from './text.tsx';
@@ -63,7 +63,11 @@ export function Inventory({ of }: { readonly of: Authority }): JSX.Element {
   const { connector, overview, nameOf } = useCluster();
   // Loading asks every holder, which is too much work to repeat for each new certificate.
   const [loaded, setLoaded] = useState({ of, count: 0 });
-  const query = useQuery(`${of.keyId} ${loaded.count}`, () => loadAll(connector, of.keyId));
+  const query = useQuery(
+    `${of.keyId} ${loaded.count}`,
+    () => loadAll(connector, of.keyId),
+    ON_DEMAND,
+  );
   const isOutdated =
     loaded.of.usage.bytes !== of.usage.bytes || loaded.of.list?.number !== of.list?.number;
   const [{ find, state, limit }, setView] = useState({ find: '', state: '', limit: SHOWN_ROWS });

@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import type { Connector } from '../client/types.ts';
-import { Loaded, useQuery } from './cluster.tsx';
+import { Loaded, ON_DEMAND, useQuery } from './cluster.tsx';
 import { Details } from './details.tsx';
 
 /** Loads the report once, because every host searches its audit log for it. */
@@ -14,12 +14,16 @@ export function KeyUsage(props: {
   readonly of: { readonly keyId: string } | { readonly sessionId: string };
 }): JSX.Element {
   const { connector, of } = props;
-  const usage = useQuery('keyId' in of ? of.keyId : of.sessionId, async () => {
-    const { keyId = '' } =
-      'keyId' in of
-        ? of
-        : await connector.call('GET /v1/sessions/{id}', { path: { id: of.sessionId } });
-    return connector.call('GET /v1/keys/{name}/usage', { path: { name: keyId } });
-  });
+  const usage = useQuery(
+    'keyId' in of ? of.keyId : of.sessionId,
+    async () => {
+      const { keyId = '' } =
+        'keyId' in of
+          ? of
+          : await connector.call('GET /v1/sessions/{id}', { path: { id: of.sessionId } });
+      return connector.call('GET /v1/keys/{name}/usage', { path: { name: keyId } });
+    },
+    ON_DEMAND,
+  );
   return <Loaded query={usage}>{({ details }) => <Details rows={details} />}</Loaded>;
 }

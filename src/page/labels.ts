@@ -67,13 +67,6 @@ export const isLimited = (user: User | null): boolean =>
 
 const mayOperate = ({ admin, may }: User): boolean => admin || may.includes('operate');
 
-/** Whether a view has anything to show to a user. Other callers learn that from the view's error. */
-export function mayOpen(user: User | null, view: string): boolean {
-  if (user === null || mayOperate(user)) return true;
-  if (view === 'files') return user.may.some((one) => /^(?:read|write|unseal)\b/.test(one));
-  return view === 'audit' ? user.may.includes('audit') : view !== 'users';
-}
-
 export type Authority = Routes['GET /v1/ca']['result'][number];
 
 /** Names the most urgent problem of a certificate authority. */

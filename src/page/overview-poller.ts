@@ -22,6 +22,8 @@ export type Snapshot = Overview & {
   readonly replacements: readonly Replacement[];
   /** Null unless the client has a login. */
   readonly user: User | null;
+  /** In the time of `Date.now()`. */
+  readonly receivedAt: number;
 };
 
 export type LoadState =
@@ -36,6 +38,8 @@ const THROTTLE_MS = 250;
 const PAUSE_FACTOR = 3;
 const POLL_MS = 10_000;
 const RETRY_MS = 2_000;
+/** Long enough for `bzzz ui` to fail over from a host that does not respond. */
+const TIMEOUT_MS = 20_000;
 
 const codeOf = (thrown: unknown): unknown =>
   typeof thrown === 'object' && thrown !== null && 'code' in thrown ? thrown.code : undefined;
@@ -94,12 +98,12 @@ export class OverviewPoller {
     while (!signal.aborted) {
       try {
         // A user without `read` gets no events, and relies on polling.
-        if (!isLimited(this.#last?.user ?? null))
+        if (this.#last !== undefined && !isLimited(this.#last.user))
           for await (const _event of this.#connector.events({ signal })) this.refresh();
       } catch {
         // The next fetch detects the failure and displays it.
       }
-      await new Promise((done) => setTimeout(done, RETRY_MS));
+      await new Promise((done) => setTimeout(done, this.#last ? RETRY_MS : THROTTLE_MS));
     }
   }
 
@@ -130,20 +134,20 @@ export class OverviewPoller {
   }
 
   async #snapshot(): Promise<Snapshot> {
-    const [overview, replacements, user] = await Promise.all([
-      this.#connector.call('GET /v1/overview'),
-      this.#connector.call('GET /v1/replacements').catch((thrown: unknown) => {
-        if (missingScope(thrown)) return [];
-        throw thrown;
-      }),
+    const [overview, user] = await Promise.all([
+      this.#connector.call('GET /v1/overview', { timeoutMs: TIMEOUT_MS }),
       this.#user(),
     ]);
-    return { ...overview, questions: separateChanges(overview, replacements), replacements, user };
+    const replacements = isLimited(user)
+      ? []
+      : await this.#connector.call('GET /v1/replacements', { timeoutMs: TIMEOUT_MS });
+    const questions = separateChanges(overview, replacements);
+    return { ...overview, questions, replacements, user, receivedAt: Date.now() };
   }
 
   /** A user's permissions can change at any time, but no other caller becomes a user. */
   async #user(): Promise<User | null> {
     if (this.#last?.user === null) return null;
-    return (await this.#connector.call('GET /v1/whoami')).user;
+    return (await this.#connector.call('GET /v1/whoami', { timeoutMs: TIMEOUT_MS })).user;
   }
 }

@@ -8,7 +8,7 @@ import { counted, joinNames } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
-import { ago, mayOpen, span, type User } from './labels.ts';
+import { ago, span, type User } from './labels.ts';
 import { Badge, Card, Properties, Title } from './layout.tsx';
 import { href } from './route.ts';
 import { Text } from './text.tsx';
@@ -86,14 +86,15 @@ function UserItem(props: {
   readonly of: User;
   readonly children?: ComponentChildren;
 }): JSX.Element {
-  const { at, user: viewer } = useCluster().overview;
+  const { overview, mayOpen } = useCluster();
+  const { at } = overview;
   const { name, admin, may, allow, expiresAt } = props.of;
   const permissions = [...may, ...allow];
   return (
     <li>
       <div class="row">
         <span class="name">
-          {mayOpen(viewer, 'audit') ? (
+          {mayOpen('audit') ? (
             <a href={href('audit', '', { user: name })} title="Show in audit log">
               <Text of={name} />
             </a>

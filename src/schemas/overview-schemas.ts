@@ -170,6 +170,10 @@ export const overview = z.strictObject({
       isOwner: z
         .boolean()
         .meta({ description: "Whether the request came through the owner's socket" }),
+      scopes: z
+        .array(z.enum(['read', 'replace', 'operate']))
+        .optional()
+        .meta({ description: "A host token's scopes that apply to no particular key or path" }),
     })
     .optional()
     .meta({ description: 'The client that made this request' }),

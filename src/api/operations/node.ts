@@ -4,7 +4,7 @@
  */
 
 import { z } from 'zod';
-import { actorOf, limitedReader, maySeeKey } from '../../auth/scope.ts';
+import { actorOf, allows, limitedReader, maySeeKey } from '../../auth/scope.ts';
 import { flagParam } from '../../base/api-input.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
@@ -216,7 +216,14 @@ const getOverview = operation({
       query.find,
       limitedReader(grant) && ((keyId) => maySeeKey(grant, keyId)),
     )),
-    caller: { name: caller, isOwner: actorOf(grant) === 'owner' },
+    caller: {
+      name: caller,
+      isOwner: actorOf(grant) === 'owner',
+      ...(typeof grant !== 'string' &&
+        caller.startsWith('token ') && {
+          scopes: (['read', 'replace', 'operate'] as const).filter((one) => allows(grant, one)),
+        }),
+    },
   }),
 });
 

@@ -124,7 +124,7 @@ export interface NodeRoutes {
       version: string;
       ready: boolean;
       startedAt: string;
-      caller?: { name: string; isOwner: boolean };
+      caller?: { name: string; isOwner: boolean; scopes?: ('read' | 'replace' | 'operate')[] };
       keys: {
         total: number;
         decrypting: number;
