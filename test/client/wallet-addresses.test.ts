@@ -70,7 +70,9 @@ describe.each(CHAINS)('%s', (chain) => {
     const root = walletOf(chain, 1n);
     const { chainCode } = deriveKey(root.key, []);
     const row = [chain, toHex(chainCode), deriveAddress(chain, root.view, 'm/0/7')];
-    expect(readPage('docs/reference/derivation.md')).toContain(`| \`${row.join('` | `')}\` |`);
+    expect(readPage('src/threshold/derivation/README.md')).toContain(
+      `| \`${row.join('` | `')}\` |`,
+    );
   });
 
   it('rejects a key of another suite', () => {
