@@ -2,6 +2,9 @@
  * Builds reproducible Debian packages: `npm run deb -- [--out DIR] [--uncompressed] [--all | amd64 |
  * arm64]`. By default it builds this machine's architecture into build/. `--maintainer 'NAME
  * <ADDRESS>'` sets the maintainer field. Progress goes to stderr and the package paths to stdout.
+ *
+ * Add a new file to `build`, and assert it in test/cluster/deb.test.ts. A file under /etc also needs
+ * an entry in DEBIAN/conffiles.
  * @module
  */
 import { execFileSync } from 'node:child_process';

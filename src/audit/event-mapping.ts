@@ -1,6 +1,9 @@
 /**
  * Maps node events, as shown by `bzzz events`, to audit events. The tables here define which node
  * events are audited, and which of their fields are recorded.
+ *
+ * Every new event belongs in `AUDITED` or `NOT_AUDITED`. List a new audit action in
+ * src/cli/terminal/help-audit-actions.ts, and explain it in labels.ts if its name is not clear.
  * @module
  */
 import type { Attribution as UserAttribution } from '../mpc/policy/guard.ts';

@@ -3,6 +3,10 @@
  * certificates, signatures and entries of the roster (the membership log). A kind defines its
  * addresses, size limit, validation and merge rule. Code that reads, writes or stores records
  * handles them only through this interface.
+ *
+ * To add a kind, follow src/election/record/kind.ts. Add its address to protocol-addresses.ts, and
+ * its entry to `rulesOf` in src/node/records/records.ts. It also needs a tag, because the previous
+ * release rejects a kind that it does not know.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';

@@ -1,6 +1,9 @@
 /**
  * What a leaving host hands over. All replicated state travels in peer messages, so the table has a
  * row for each family of topics, and a new family does not compile without one.
+ *
+ * For a new kind of replicated state, also set `isReplicated` on the operations that add to it, and
+ * add a case to test/node/handover/stores.long.test.ts.
  * @module
  */
 import { isInChain } from '../../access/replication/replica.ts';

@@ -25,6 +25,10 @@
  * Parties that are down do not count against this host, since the rest can still work. But a host
  * with no connection at all fails the check, because it cannot tell whether all others are down or
  * its own cable is unplugged.
+ *
+ * To add a check, measure it in monitor.ts, and extend `failedChecks` and `checkWarning`, and
+ * `isSoftFailure` if the host should only be selected last. List it in
+ * docs/how-to/troubleshooting.md.
  * @module
  */
 import { clockOffsetText, durationText } from '../../base/duration-text.ts';
