@@ -5,7 +5,7 @@
  *
  * A *name* is the part of a path between two slashes. An address segment allows only 128 ASCII
  * letters, digits, `_`, `-` and `.`, so other names are escaped, much as in UTF-7 (RFC 2152).
- * docs/reference/ucxl-addresses.md specifies the encoding. Stored files depend on it: never change it.
+ * README.md specifies the encoding. Stored files depend on it: never change it.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';

@@ -182,7 +182,11 @@ it('the example programs in docs/reference/client-library.md work', async () => 
     expect(ran.stderr.replaceAll(/.*ExperimentalWarning.*\n.*\n/g, '')).toBe('');
     expect(ran.stdout).toMatch(/^[0-9a-f]{128}\n# Notes\nput .*notes@lab:page\/a\.md\n/);
     expect(ran.code).toBe(0);
-    writeFileSync(join(home, 'counter.js'), steps('client:counter'));
+    const counter = `import { connect } from 'bzzz/client';
+      const bzzz = connect();
+      ${steps('coordinate:count-library', { builds: 'counter' })}
+      await bzzz.close();`;
+    writeFileSync(join(home, 'counter.js'), counter);
     const counts = [first, second, first].map((node) =>
       run(process.execPath, ['counter.js'], { env: { ...env, ...node.env }, cwd: home }),
     );

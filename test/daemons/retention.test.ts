@@ -69,7 +69,7 @@ it('writes the unchanged files of a directory again only to change their lifetim
 
 it('lists values, and watches them expire from the cursor of the listing', async () => {
   expect(await type(n1, steps('versions:ttl'))).toMatch(/ workers\/attic {2}= idle$/m);
-  const [list, watch] = guide('versions:list-and-watch').trim().split('\n');
+  const [list, watch] = steps('coordinate:watch-command', { workers: 'kept' }).trim().split('\n');
   await type(n2, `${list}`);
   await put('kept/beat', 'alive', '--ttl', '1s');
   const wait = 'until grep -q expired seen; do sleep 0.1; done; kill $!; cat seen';
