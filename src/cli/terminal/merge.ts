@@ -3,8 +3,9 @@
  * @module
  */
 import { runInNewContext } from 'node:vm';
-import { merge } from 'node-diff3';
+import { diff3Merge } from 'node-diff3';
 import { BzzzError, systemCode } from '../../base/errors.ts';
+import { encodingOf } from '../../base/file-text.ts';
 
 /** A text, and its label in conflict markers. */
 export interface Side {
@@ -21,27 +22,46 @@ export interface Merged {
 const TIMEOUT_MS = 20_000;
 
 /**
- * Merges two texts that were derived from `base`. The result ends with a newline, unless it is
- * empty.
- * @throws CONFLICT if they are binary or take too long to compare; INTERRUPTED after Ctrl-C.
+ * Merges two texts that were derived from `base`. Each line keeps its own ending.
+ * @throws CONFLICT if they are binary or UTF-16, or take too long to compare; INTERRUPTED after Ctrl-C.
  */
 export function mergeTexts(mine: Side, base: Buffer, theirs: Side, timeoutMs = TIMEOUT_MS): Merged {
-  if ([mine.text, base, theirs.text].some((text) => text.includes(0))) {
+  const texts = [mine.text, base, theirs.text];
+  const isUtf16 = texts.some((text) => encodingOf(text) !== 'utf-8');
+  if (isUtf16 || texts.some((text) => text.includes(0))) {
     if (mine.text.equals(base) && theirs.text.equals(base))
       return { text: base, hasConflicts: false };
-    throw mergeError('one of them is binary');
+    throw mergeError(`one of them is ${isUtf16 ? 'UTF-16' : 'binary'}`);
   }
-  const label = { a: asLatin1(mine.label), b: asLatin1(theirs.label) };
-  const run = () => merge(linesOf(mine.text), linesOf(base), linesOf(theirs.text), { label });
-  const { conflict, result } = interruptible(run, timeoutMs);
-  return { text: Buffer.from([...result, ''].join('\n'), 'latin1'), hasConflicts: conflict };
+  const [a, o, b] = [linesOf(mine.text), linesOf(base), linesOf(theirs.text)];
+  const regions = interruptible(() => diff3Merge(a, o, b), timeoutMs);
+  const parts = regions.map(({ ok = [], conflict }) => {
+    if (conflict === undefined) return ok.join('');
+    const { aIndex, bIndex } = conflict;
+    const end = endingOf([a[aIndex - 1] ?? a[0], b[bIndex - 1] ?? b[0], o[0]]);
+    const lines = [
+      `<<<<<<< ${asLatin1(mine.label)}`,
+      ...conflict.a,
+      '=======',
+      ...conflict.b,
+      `>>>>>>> ${asLatin1(theirs.label)}`,
+    ];
+    return lines.map((line) => (line.endsWith('\n') ? line : line + end)).join('');
+  });
+  const hasConflicts = regions.some(({ conflict }) => conflict !== undefined);
+  return { text: Buffer.from(parts.join(''), 'latin1'), hasConflicts };
 }
 
-/** Latin-1 has one character for each byte, so text in any encoding is preserved. */
-function linesOf(text: Buffer): string[] {
-  const lines = text.toString('latin1').split('\n');
-  if (lines.at(-1) === '') lines.pop();
-  return lines;
+/**
+ * Returns the lines with their endings. Latin-1 has one character for each byte, so text in any
+ * extension of ASCII is preserved.
+ */
+const linesOf = (text: Buffer): string[] => text.toString('latin1').match(/[^\n]*\n|[^\n]+/g) ?? [];
+
+/** Returns CRLF if all the complete ones among these lines end with it. */
+function endingOf(lines: readonly (string | undefined)[]): string {
+  const complete = lines.filter((line) => line?.endsWith('\n'));
+  return complete.length > 0 && complete.every((line) => line?.endsWith('\r\n')) ? '\r\n' : '\n';
 }
 
 const asLatin1 = (text: string): string => Buffer.from(text).toString('latin1');
