@@ -197,13 +197,15 @@ export class Api {
     // An upload can take minutes, and the token may have been revoked meanwhile.
     token?.ended.throwIfAborted();
     const context = daemon && needs === 'node' ? requireNode(daemon) : daemon;
-    if (scope === 'users' || (token && operation.users?.checksAll))
-      await operation.users?.check?.(context, call);
+    const stall = daemon?.node?.diskStall;
+    if (scope === 'users' || (token && operation.users?.checksAll)) {
+      const checked = operation.users?.check?.(context, call);
+      await (checked && stall ? stall.bound(checked, STALL_GRACE_SECONDS) : checked);
+    }
     const hasTarget = token !== undefined && scope !== 'read' && scope !== 'users';
     const target = hasTarget ? operation.target?.(context, call) : undefined;
     if (target !== undefined) checkTarget(grant, target);
 
-    const stall = daemon?.node?.diskStall;
     const abandoned = stream && new AbortController();
     const run = async (): Promise<Result> => {
       // The front end discards the rest of a failed upload, which must not pass for its end.
@@ -280,10 +282,9 @@ async function unlessStalled<Result>(
     onLate,
   }: { readonly abandoned: AbortController | undefined; readonly onLate: (result: Result) => void },
 ): Promise<Result> {
-  const { audit, scope, retry, isExpensive, whileStalled } = operation;
+  const { audit, scope, isExpensive, whileStalled } = operation;
   const isSubstantial = audit !== undefined || isExpensive;
-  // ACME has one unaudited operation for all its requests, only some of which write.
-  if (!isSubstantial && retry !== 'if-unsent') return run();
+  // Any other request may still wait, for a flush or for a free thread in libuv's pool.
   const needsDisk = isSubstantial && scope !== 'read' && !whileStalled;
   const canFailOver = isExpensive && typeof grant !== 'string';
   if ((needsDisk && stall.isHung) || (canFailOver && stall.isAside))

@@ -3,16 +3,20 @@
  * It is inside the database's folder, so that the files always move together with their index.
  * @module
  */
+
 import { mkdir, open, readdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DiskReserve } from '../base/disk-reserve.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
+import { Semaphore } from '../base/semaphore.ts';
 import type { BlockFiles } from '../dht/blocks/block-disk.ts';
 import { ignoreMissing, syncDir } from '../system/atomic-write.ts';
 import { SpaceKeeper } from './space-keeper.ts';
 import { WriteWatchdog } from './write-watchdog.ts';
 
 const FILE_NAME = /^\d{12}$/;
+/** Each write to a stalled disk blocks a thread in libuv's pool, which reads need too. */
+const MAX_WRITES = 4;
 
 /** @param db the database's folder. */
 export function blockFiles(
@@ -30,11 +34,13 @@ export function blockFiles(
     });
     await syncDir(db);
   };
+  const writes = new Semaphore(MAX_WRITES, Number.POSITIVE_INFINITY);
   const writing = <A extends unknown[]>(work: (...args: A) => Promise<void>) =>
     onDisk((...args: A) => {
-      // Each write to a hung disk would block one of libuv's few threads, which reads need too.
       const refusal = watchdog.refusal();
-      return refusal === undefined ? watchdog.track(work(...args)) : Promise.reject(refusal);
+      return refusal === undefined
+        ? watchdog.track(writes.run(() => work(...args)))
+        : Promise.reject(refusal);
     });
   return {
     list: onDisk(async () => {

@@ -17,10 +17,14 @@ import { WriteWatchdog } from './write-watchdog.ts';
  */
 export function spoolFiles(path: string, watchdog = new WriteWatchdog()): () => Promise<SpoolFile> {
   const queue = new SerialQueue();
-  return () => queue.run(() => watchdog.track(openUnnamed(path, watchdog)));
+  // The files also share the queue for writes, so that a stalled disk blocks only one libuv thread.
+  const writing: Writing = (work) => watchdog.track(queue.run(work));
+  return () => writing(() => openUnnamed(path, writing));
 }
 
-async function openUnnamed(path: string, watchdog: WriteWatchdog): Promise<SpoolFile> {
+type Writing = <T>(work: () => Promise<T>) => Promise<T>;
+
+async function openUnnamed(path: string, writing: Writing): Promise<SpoolFile> {
   const handle = await onDisk(open(path, 'w+', 0o600));
   try {
     await onDisk(unlink(path));
@@ -29,14 +33,14 @@ async function openUnnamed(path: string, watchdog: WriteWatchdog): Promise<Spool
     throw thrown;
   }
   return {
-    write: (bytes, at) => onDisk(watchdog.track(writeAll(handle, bytes, at))),
+    write: (bytes, at) => onDisk(writing(() => writeAll(handle, bytes, at))),
     async read(at, length, into = new Uint8Array(length)) {
       const { buffer, bytesRead } = await onDisk(handle.read(into, 0, length, at));
       return buffer.subarray(0, bytesRead);
     },
     // `close` waits for pending reads. Otherwise they could read another file that reuses the
     // descriptor.
-    close: () => onDisk(handle.close()),
+    close: () => onDisk(writing(() => handle.close())),
   };
 }
 

@@ -50,12 +50,14 @@ function host() {
       grant: Grant,
       run: (call: Call) => unknown = () => 'served',
       stream?: AsyncIterable<Uint8Array>,
+      users?: Operation['users'],
     ): Promise<unknown> {
       const route = ROUTES.find(({ method, path }) => `${method} ${path}` === name);
       if (route === undefined) throw new Error(`no route ${name}`);
       const { query: _q, target: _t, body, audit, ...declared } = route.operation;
       const operation: Operation = {
         ...declared,
+        ...(users && { users }),
         ...(stream && body && { body }),
         ...(audit && { audit: { action: audit.action } }),
         run: (_context, call) => run(call),
@@ -111,14 +113,25 @@ it('fails a waiting request with an unknown outcome, and audits that', async () 
   expect(audited).toMatchObject([{ action: 'key.sign', outcome: 'failed' }]);
 });
 
-it('gives a read more time, but not forever', async () => {
+it.each(['GET /v1/records/get', 'GET /v1/records/history', 'GET /v1/audit'])(
+  'gives %s more time, but not forever',
+  async (route) => {
+    const { call, pass } = host();
+    const work = Promise.withResolvers<string>();
+    const slow = call(route, 'owner', () => work.promise);
+    await pass(12);
+    work.resolve('read');
+    expect(await slow).toBe('read');
+    const stuck = call(route, 'owner', () => NEVER);
+    await pass(20);
+    expect(await stuck).toMatchObject({ code: 'DISK_FAILED' });
+  },
+);
+
+it('fails a request whose permission check waits for the disk', async () => {
   const { call, pass } = host();
-  const work = Promise.withResolvers<string>();
-  const slow = call('GET /v1/records/get', 'owner', () => work.promise);
-  await pass(12);
-  work.resolve('read');
-  expect(await slow).toBe('read');
-  const stuck = call('GET /v1/records/get', 'owner', () => NEVER);
+  const users = { with: 'any', checksAll: true, check: () => NEVER } as const;
+  const stuck = call('GET /v1/records/get', TOKEN, undefined, undefined, users);
   await pass(20);
   expect(await stuck).toMatchObject({ code: 'DISK_FAILED' });
 });

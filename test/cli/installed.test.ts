@@ -158,6 +158,15 @@ describe('with a pinned runtime that cannot run, as on musl', () => {
   });
 });
 
+it('gives the daemon enough threads to read while its writes are stalled', async () => {
+  const probe = 'console.log(process.env.UV_THREADPOOL_SIZE); process.exit()';
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(probe)}`;
+  const sizeFor = async (...args: string[]) =>
+    (await run(join(tree, 'bin/bzzz'), args, { env: { NODE_OPTIONS, HOME: home } })).stdout;
+  expect(await sizeFor('--data-dir', home, 'daemon', '--wait')).toBe('16\n');
+  expect(await sizeFor('status')).toBe('undefined\n');
+});
+
 describe('the bundle', () => {
   /** Preloaded into a process. It prints the files and built-in modules that were loaded. */
   const PROBE = `

@@ -1,12 +1,13 @@
 /** The spool for large messages that are being signed: access control, capacity and cleanup. */
 import { existsSync, readdirSync } from 'node:fs';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { toBzzzError } from '../../src/base/errors.ts';
 import { decodeMessageList } from '../../src/dht/blocks/list.ts';
 import { Spool } from '../../src/dht/blocks/spool.ts';
+import { blockFiles } from '../../src/storage/block-files.ts';
 import { spoolFiles } from '../../src/storage/spool-file.ts';
 import {
   type BlockNode,
@@ -127,4 +128,26 @@ describe('the spool', () => {
     const spool = new Spool({ open: spoolFiles(join(dir, 'none', 'spool')), fetch: noFetch });
     expect(await codeOf(spool.add(inParts(message), anybody, nothing))).toBe('DISK_FAILED');
   });
+});
+
+it('many uploads leave threads for reads, because a stalled disk would block them', async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'bzzz-threads-'));
+  const ids = Array.from({ length: 40 }, (_, i) => i + 1);
+  const [blocks, open] = [blockFiles(folder.path), spoolFiles(join(folder.path, 'spool'))];
+  const spools = await Promise.all(ids.map(open));
+  const bytes = new Uint8Array(1);
+  await blocks.write(0, [bytes]);
+  const pending = () => process.getActiveResourcesInfo().filter((one) => one === 'FSReqPromise');
+  const before = pending().length;
+  const writes = [
+    ...ids.map((id) => blocks.write(id, [bytes])),
+    ...spools.map((file) => file.write(bytes, 0)),
+  ];
+  // No write can complete before the next turn of the event loop.
+  await new Promise((done) => process.nextTick(done));
+  const started = pending().length - before;
+  await Promise.all(writes);
+  await Promise.all(spools.map((file) => file.close()));
+  expect(started).toBeGreaterThan(0);
+  expect(started).toBeLessThan(8);
 });
