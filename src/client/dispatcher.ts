@@ -9,6 +9,7 @@ import { backoff } from '../base/backoff.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
+import { RETRY_AFTER_STEP_MS, retryAfterMs } from '../base/retry-after.ts';
 import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
 import { ALONE, Batcher, incompleteError } from './batcher.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
@@ -176,7 +177,19 @@ const RETRY_TOKENS = { max: 32, perCall: 0.1 } as const;
 const SLOW_DIAL_MS = 1_000;
 
 type Attempt<T> =
-  { readonly value: T } | { readonly error: BzzzError; readonly isResent?: boolean };
+  | { readonly value: T }
+  | {
+      readonly error: BzzzError;
+      readonly isResent?: boolean;
+      /** The time before which the host has asked not to be tried again. */
+      readonly retryAt?: number | undefined;
+    };
+
+/** What the transport reports during an attempt. */
+interface Exchange {
+  isResent: boolean;
+  retryAfter?: unknown;
+}
 
 /** The deadlines of a call, on the monotonic clock. */
 interface Deadlines {
@@ -314,7 +327,8 @@ export class Dispatcher {
     };
     for (let round = 0, retries = 0; ; round++) {
       const errors: BzzzError[] = [];
-      const attempt = await this.#round(call, flow, deadlines, errors);
+      const retryTimes: number[] = [];
+      const attempt = await this.#round(call, flow, deadlines, errors, retryTimes);
       failures.push(...errors);
       if ('value' in attempt) {
         this.#retryTokens = Math.min(RETRY_TOKENS.max, this.#retryTokens + RETRY_TOKENS.perCall);
@@ -335,10 +349,15 @@ export class Dispatcher {
       const isRequeued = isOverloaded(error) && errors.some(isSlowDialError);
       if (!isWaiting && !isRequeued && retries++ >= retryAttempts) break;
       if (error.details.queued === true || isApprovalBacklog(error)) break;
-      if (isOverloaded(error) && !isRequeued && !this.#takeRetryToken()) break;
       const end = deadlines.end - (isWaiting ? MIN_ATTEMPT_MS : 0);
       const lastStart = Math.min(this.#expiryOf(deadlines), end);
-      if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
+      const inTime = retryTimes.filter((at) => at - RETRY_AFTER_STEP_MS < lastStart);
+      // Every host has asked for more time than the call has.
+      if (inTime.length === 0 && retryTimes.length > 0 && retryTimes.length === errors.length)
+        break;
+      if (isOverloaded(error) && !isRequeued && !this.#takeRetryToken()) break;
+      const retryAt = inTime.length > 0 ? Math.min(...inTime) : undefined;
+      if (!(await this.#backOff(round + 1, retryAt, lastStart, call.signal))) break;
     }
     // A cluster that is merely overloaded must not trip the circuit breaker.
     const isServing = isOverloaded(error) || this.#hasCompleted(since);
@@ -364,25 +383,40 @@ export class Dispatcher {
 
   /**
    * Waits before the next round.
+   * @param retryAt the time that a host has asked for. The backoff starts then, so that clients which
+   * were refused together do not return together.
    * @returns false if no time is left.
    */
-  async #backOff(round: number, end: number, signal?: AbortSignal): Promise<boolean> {
-    const { clock, jitter } = this.#deps;
+  async #backOff(
+    round: number,
+    retryAt: number | undefined,
+    end: number,
+    signal?: AbortSignal,
+  ): Promise<boolean> {
+    const { clock, jitter, closed } = this.#deps;
+    const now = clock.now();
     const ms = backoff(round, FIRST_BACKOFF_MS, MAX_BACKOFF_MS) * (0.5 + jitter() / 2);
-    if (clock.now() + ms >= end) return false;
-    await pause(clock, ms, signal);
+    if (now + ms >= end) return false;
+    // A round without enough time would time out, and hide the refusal.
+    const until = Math.min((retryAt ?? now) + ms, end - MIN_ATTEMPT_MS);
+    const over = new AbortController();
+    const stopListening = onAbort(() => over.abort(), signal, closed);
+    await pause(clock, Math.max(ms, until - now), over.signal);
+    stopListening();
     return true;
   }
 
   /**
    * Tries one host after another until one responds.
    * @param errors receives the error of each attempt.
+   * @param retryTimes receives the time that each host has asked for, if it did.
    */
   async #round<T>(
     call: AnyCall<T>,
     firstFlow: Flow,
     deadlines: Deadlines,
     errors: BzzzError[],
+    retryTimes: number[],
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
     const { hosts, clock } = this.#deps;
     const { isSticky = false } = this.#options;
@@ -471,6 +505,7 @@ export class Dispatcher {
         continue;
       }
       errors.push(error);
+      if (attempt.retryAt !== undefined) retryTimes.push(attempt.retryAt);
       if (!this.#leavesToOthers(call, error)) {
         this.#stayWith(index, first);
         return { error, allRefused: allRefused() };
@@ -626,10 +661,7 @@ export class Dispatcher {
     // A streamed response keeps its connection, and so its slot, after this method has returned.
     const isStreamed = call.isStream === true || laneOf(call) === 'download';
     const body = isStreamed ? new AbortController() : undefined;
-    let isResent = false;
-    const onResend = (): void => {
-      isResent = true;
-    };
+    const exchange: Exchange = { isResent: false };
     const left = new Promise<never>((_, fail) => {
       abort.signal.addEventListener('abort', () => fail(abort.signal.reason), { once: true });
     });
@@ -640,7 +672,7 @@ export class Dispatcher {
       const pendingRead =
         'attempt' in call
           ? call.attempt(host, abort.signal)
-          : this.#send(call, host, batcher, abort, timeout, slot, body, onResend);
+          : this.#send(call, host, batcher, abort, timeout, slot, body, exchange);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       liveness.completedAt = clock.now();
@@ -648,6 +680,7 @@ export class Dispatcher {
       else void whenAborted(abort.signal, body.signal).then(() => slot.release('responded'));
       return { value };
     } catch (thrown) {
+      const { isResent, retryAfter } = exchange;
       let error = abortError ?? toBzzzError(thrown);
       if (error === ALONE || this.#mustWait(call, error)) {
         slot.release();
@@ -662,7 +695,11 @@ export class Dispatcher {
       const outcome = this.#outcomeOf(call, error);
       if (outcome === 'responded' || outcome === 'refused') liveness.completedAt = clock.now();
       slot.release(outcome, error);
-      return { error };
+      const waitMs = Math.max(
+        retryAfterMs(retryAfter, clock.wallMs()),
+        Number(error.details.waitMs) || 0,
+      );
+      return { error, retryAt: waitMs > 0 ? clock.now() + waitMs : undefined };
     } finally {
       timeout.end();
       stopWatching?.();
@@ -686,7 +723,7 @@ export class Dispatcher {
     timeout: AttemptTimeout,
     slot: Slot,
     body: AbortController | undefined,
-    onResend: () => void,
+    exchange: Exchange,
   ): Promise<T> {
     const { method, path, headers, kind, read } = call;
     const request: HostRequest = {
@@ -696,7 +733,9 @@ export class Dispatcher {
       signal: abort.signal,
       isRepeatable: kind !== 'other',
       noWait: slot.flow.lane === 'key' && !this.#waiting.has(call),
-      onResend,
+      onResend: () => {
+        exchange.isResent = true;
+      },
       onSent: (bytes) => {
         timeout.onSent(bytes);
         slot.progress();
@@ -706,6 +745,7 @@ export class Dispatcher {
       ...(call.body === undefined ? {} : { body: call.body }),
     };
     const response = await (batcher?.send(request, slot) ?? host.send(request));
+    exchange.retryAfter = response.headers?.['retry-after'];
     const watched = 'idleMs' in call ? timeout.watch(response.chunks) : response.chunks;
     const chunks = body ? tracked(watched, call.isStream ? undefined : slot, body) : watched;
     const progress = (): void => {

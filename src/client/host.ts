@@ -40,7 +40,7 @@ export interface HostResponse {
   readonly status: number;
   /** The media type, without parameters. */
   readonly type: string;
-  /** With lowercase names. The browser's transport provides only those of batches. */
+  /** With lowercase names. The browser's transport provides only `Retry-After` and those of batches. */
   readonly headers?: Readonly<Record<string, string | string[] | undefined>>;
   /** The body, which can be read once. Stopping early closes the connection. */
   readonly chunks: AsyncIterable<Uint8Array>;

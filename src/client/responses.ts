@@ -102,6 +102,8 @@ function foreignError(status: number, body: string): BzzzError {
     const hint = 'increase client_max_body_size in nginx';
     return error('TOO_LARGE', 'a proxy rejected the request as too large', hint);
   }
+  if (status === 429)
+    return error('BUSY', 'a proxy limits the rate of requests', 'try again later', { sent: false });
   if (status >= 502 && status <= 504) {
     const hint = 'check the daemon and the proxy_read_timeout setting in nginx';
     return error('DAEMON_UNREACHABLE', `a proxy returned HTTP status ${status}`, hint, {

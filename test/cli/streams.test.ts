@@ -101,6 +101,8 @@ describe('reconnection', () => {
     };
     const attempt = async (): Promise<string> => {
       if (now >= 3_600_000) return 'resumed';
+      if (system === 'BUSY' && now >= 1) return 'resumed';
+      if (system === 'BUSY') throw new BzzzError('BUSY', 'no', { details: { waitMs: 5_000 } });
       const cause = Object.assign(new Error(system), { code: system });
       const details = { connectionRefused: system === 'ECONNREFUSED' };
       throw new BzzzError('DAEMON_UNREACHABLE', 'no', { cause, details });
@@ -112,6 +114,10 @@ describe('reconnection', () => {
 
   it('waits out a network outage', async () => {
     expect(await outcome(true, 'ENETUNREACH')).toEqual([3_600, 'resumed']);
+  });
+
+  it('waits as long as a busy daemon asks', async () => {
+    expect(await outcome(false, 'BUSY')).toEqual([5, 'resumed']);
   });
 
   it('gives a stopped daemon 30 seconds', async () => {

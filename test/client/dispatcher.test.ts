@@ -119,6 +119,63 @@ it('a token file decrypts through another host, unless an operator is deciding',
   expect(await decrypt(cutOff.withDetails({ waitingFor: ['h2'] }), 'ok')).toBe(cutOff.code);
 });
 
+describe('Retry-After', () => {
+  /** Reads the status from hosts that are busy until `readyMs`. Returns the times of the requests. */
+  async function read(
+    readyMs: number,
+    waits: readonly (number | 'down' | undefined)[],
+    timeoutMs = 5_000,
+  ) {
+    const { bzzz, hosts, clock, during } = clientFixture(waits.length, {
+      backend: 'real',
+      timeoutMs,
+    });
+    const [since, times] = [clock.now(), [] as number[]];
+    for (const [i, host] of hosts.entries()) {
+      const waitMs = waits[i];
+      if (waitMs === 'down') host.mode = 'down';
+      host.injectError = () => {
+        times.push(clock.now() - since);
+        return clock.now() - since < readyMs ? failure('BUSY', { waitMs }) : undefined;
+      };
+    }
+    const code = await during(bzzz.get(PAGE).catch((error: BzzzError) => error.code));
+    return { code, times, endedMs: clock.now() - since };
+  }
+
+  it.each([
+    ['the header', [undefined], 1_000],
+    ['details.waitMs', [2_500], 2_500],
+    ['the host that is up', ['down', 2_000], 2_000],
+  ] as const)('waits for %s', async (_, waits, ms) => {
+    const { code, times } = await read(ms, waits);
+    expect([code, times.length]).toEqual(['NOT_FOUND', 2]);
+  });
+
+  it('returns when the first host is ready', async () => {
+    const { code, endedMs } = await read(1_000, [4_000, 1_000]);
+    expect([code, endedMs < 2_000]).toEqual(['NOT_FOUND', true]);
+  });
+
+  it('fails at once if every host asks for more time than is left', async () => {
+    const { code, times, endedMs } = await read(30_000, [30_000, 30_000]);
+    expect([code, times.length, endedMs < 1_000]).toEqual(['BUSY', 2, true]);
+  });
+
+  it('still retries a call whose timeout is below the resolution of the header', async () => {
+    expect(await read(300, [undefined], 800)).toMatchObject({ code: 'NOT_FOUND' });
+  });
+
+  it('ends the wait when the client closes', async () => {
+    const { bzzz, hosts, advance } = clientFixture(1, { backend: 'real' });
+    for (const host of hosts) host.injectError = () => failure('BUSY', { waitMs: 3_000 });
+    const ended = bzzz.get(PAGE).catch((error: BzzzError) => error.code);
+    await advance(500);
+    await bzzz.close();
+    expect(await ended).toBe('INTERRUPTED');
+  });
+});
+
 /** Runs a call on hosts that give these responses, in order. @returns `ok` or the error code. */
 function dispatch(
   anyHost: typeof ANY_HOST | undefined,

@@ -11,6 +11,7 @@ import { connect } from '../../src/daemon/connector.ts';
 
 it.each([
   [413, 'TOO_LARGE'],
+  [429, 'BUSY'],
   [502, 'DAEMON_UNREACHABLE'],
   [504, 'DAEMON_UNREACHABLE'],
 ])('an HTML page with status %i becomes %s', (status, code) => {

@@ -8,6 +8,7 @@ import type { Host, HostRequest, HostResponse } from '../../src/client/host.ts';
 import { MockHost } from '../../src/client/mock.ts';
 import type { Connector, ConnectorOptions } from '../../src/client/types.ts';
 import { memoryWrites, type WriteStore } from '../../src/client/write-store.ts';
+import { errorHeaders } from '../../src/frontends/http/envelopes.ts';
 import { type TestClock, testClock, testRandom } from '../support/world.ts';
 
 /**
@@ -77,6 +78,7 @@ export class TestHost implements Host {
 
 const responseOf = (error: BzzzError): HostResponse => ({
   status: error.http,
+  headers: errorHeaders(error, undefined),
   type: 'application/json',
   chunks: (async function* () {
     yield new TextEncoder().encode(JSON.stringify({ error: error.toShape() }));

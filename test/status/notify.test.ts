@@ -343,6 +343,21 @@ describe('delivery', () => {
     expect(JSON.stringify(logged)).not.toMatch(/T0PSECRET|127\.0\.0\.1/);
   });
 
+  it.each([
+    ['7', 7_000],
+    ['Thu, 01 Jan 2026 00:00:30 GMT', 30_000],
+    ['Wed, 31 Dec 2025 00:00:00 GMT', 0],
+    ['-5', 0],
+    ['soon GMT', 0],
+  ])('reads Retry-After: %s', async (header, retryAfterMs) => {
+    const { receiver } = await start((response) =>
+      response.writeHead(429, { 'retry-after': header }).end(),
+    );
+    const clock = { ...systemClock, wallMs: () => Date.UTC(2026, 0, 1) };
+    const options = { clock, signal: new AbortController().signal, timeoutMs: 20_000 };
+    expect(await post(receiver, jsonBody({}), options)).toEqual({ status: 429, retryAfterMs });
+  });
+
   it('neither follows nor retries a redirect', async () => {
     const { webhook, stats, ids } = await start((response, attempt) =>
       response.writeHead(attempt === 0 ? 307 : 200, { location: '/other' }).end(),

@@ -7,6 +7,7 @@
 import { BzzzError, type ErrorCode, systemCode, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
+import { retryAfterSeconds } from '../../base/retry-after.ts';
 
 export interface ReconnectOptions {
   readonly isRemote: boolean;
@@ -42,8 +43,9 @@ export async function reconnect<T>(
         stoppedAt ??= clock.now();
         if (clock.now() - stoppedAt > RESTART_MS) throw thrown;
       }
+      const retryMs = stoppedAt === undefined ? OUTAGE_RETRY_MS : RETRY_MS;
+      await pause(clock, Math.max(retryMs, 1_000 * retryAfterSeconds(error)), signal);
     }
-    await pause(clock, stoppedAt === undefined ? OUTAGE_RETRY_MS : RETRY_MS, signal);
     if (signal?.aborted) throw new BzzzError('INTERRUPTED', 'interrupted');
   }
 }

@@ -36,7 +36,9 @@ export class FetchHost implements Host {
         redirect: 'error',
       });
       const [type = ''] = (response.headers.get('content-type') ?? '').split(';');
-      const known = [...response.headers].filter(([name]) => name.startsWith('bzzz-batch-'));
+      const known = [...response.headers].filter(([name]) =>
+        /^(bzzz-batch-|retry-after$)/.test(name),
+      );
       const chunks = this.#read(response);
       return { status: response.status, type, headers: Object.fromEntries(known), chunks };
     } catch (thrown) {

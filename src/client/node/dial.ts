@@ -44,11 +44,6 @@ interface Success {
 
 /** Timeout of a name lookup, and of one connection attempt including its handshake. */
 const DIAL_MS = 2_000;
-/**
- * TCP keepalive starts after this much silence, and Node's probes give up ten seconds later. It ends
- * a long request on a dead connection, even if the host answers on new ones.
- */
-const KEEP_ALIVE_MS = 30_000;
 /** On a slow network the last good address gets a longer head start, up to this. */
 const MAX_HEAD_START_MS = 750;
 
@@ -185,7 +180,7 @@ async function dialAddress(
   const destination = withPort(address, port);
   const since = hostClock.now();
   const success = (socket: Socket, hostHeader: string, bearer?: string): Connection & Success => {
-    socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
+    socket.setNoDelay(true);
     return { socket, hostHeader, bearer, target, address, tookMs: hostClock.now() - since };
   };
   const hostHeader = withPort(host, port);

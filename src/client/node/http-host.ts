@@ -46,6 +46,11 @@ export interface HttpHostOptions {
 const MAX_IDLE = 64;
 /** Idle connections are closed after this time, because a network path can fail without notice. */
 const IDLE_MS = 4_000;
+/**
+ * TCP keepalive starts after this much silence, and Node's probes give up ten seconds later. It ends
+ * a long request on a dead connection, even if the host answers on new ones.
+ */
+const KEEP_ALIVE_MS = 30_000;
 const PART_BYTES = 262_144;
 
 /** An HTTP agent that pools the connections that `dial` opens. */
@@ -53,7 +58,8 @@ class DialAgent extends Agent {
   readonly #open: () => Promise<Socket>;
 
   constructor(open: () => Promise<Socket>, keepAlive: boolean) {
-    super({ keepAlive, maxFreeSockets: MAX_IDLE, timeout: IDLE_MS });
+    // The agent applies `keepAliveMsecs` to each connection that it takes back.
+    super({ keepAlive, keepAliveMsecs: KEEP_ALIVE_MS, maxFreeSockets: MAX_IDLE, timeout: IDLE_MS });
     this.#open = open;
   }
 
@@ -62,7 +68,7 @@ class DialAgent extends Agent {
     done?: (error: Error | null, socket: Socket) => void,
   ): undefined {
     this.#open().then(
-      (socket) => done?.(null, socket),
+      (socket) => done?.(null, socket.setKeepAlive(true, KEEP_ALIVE_MS)),
       // Node checks the error first and ignores the socket.
       (error: Error) => done?.(error, undefined as unknown as Socket),
     );
@@ -264,7 +270,7 @@ export class HttpHost implements Host {
         method,
         path,
         signal,
-        agent: pool.agentFor(isRepeatable && !isUnpooled),
+        agent: pool.agentFor(isRepeatable && !isUnpooled && !isRetry),
         headers: {
           ...pool.headers,
           ...headers,
@@ -286,9 +292,9 @@ export class HttpHost implements Host {
         }
         // The reader of the response gets the error.
         if (hasResponse) return;
-        // The daemon closed a kept-alive connection. Retry, because only a new connection shows
-        // whether the daemon is still running.
-        if (outgoing.reusedSocket && !isRetry && !signal.aborted) {
+        // The daemon closed a kept-alive connection. Only a new connection shows whether it is
+        // still running, because the other idle ones may be dead too.
+        if (outgoing.reusedSocket && !signal.aborted) {
           outgoingRequest.onResend?.();
           this.#exchange(outgoingRequest, pool, true).then(done, fail);
         } else if (error instanceof BzzzError) fail(error);

@@ -8,6 +8,7 @@ import { challengeFor } from '../../auth/listener/authorization.ts';
 import type { Grant } from '../../auth/scope.ts';
 import type { BzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
+import { retryAfterSeconds } from '../../base/retry-after.ts';
 
 export interface ErrorContext {
   readonly path: string;
@@ -58,13 +59,12 @@ export function logError(log: Logger, grant: Grant, error: BzzzError, at: ErrorC
  * @param authorization the request's `Authorization` header.
  */
 export function errorHeaders(
-  { http, code, details }: BzzzError,
+  error: BzzzError,
   authorization: string | undefined,
 ): Record<string, string> {
-  if (http === 401) return { 'www-authenticate': challengeFor(authorization) };
-  if (code !== 'BUSY' && typeof details.waitMs !== 'number') return {};
-  const waitMs = typeof details.waitMs === 'number' ? details.waitMs : 0;
-  return { 'retry-after': String(Math.max(1, Math.ceil(waitMs / 1_000))) };
+  if (error.http === 401) return { 'www-authenticate': challengeFor(authorization) };
+  const seconds = retryAfterSeconds(error);
+  return seconds === 0 ? {} : { 'retry-after': String(seconds) };
 }
 
 /** Wraps a result in the UCXI envelope. */

@@ -9,6 +9,7 @@ import https from 'node:https';
 import { backoff, randomFraction } from '../../base/backoff.ts';
 import { systemCode } from '../../base/errors.ts';
 import type { Clock, Env } from '../../base/ports.ts';
+import { retryAfterMs } from '../../base/retry-after.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
 import type { Node } from '../../node/node.ts';
 import type { Body } from './formats.ts';
@@ -155,7 +156,7 @@ export function post(
     const cancel = clock.after(timeoutMs, () => resolve({ code: 'ETIMEDOUT' }));
     outgoing.on('error', (thrown) => resolve(failure(thrown)));
     outgoing.once('response', ({ statusCode: status = 0, headers: given }) =>
-      resolve({ status, retryAfterMs: 1_000 * Number(given['retry-after']) || 0 }),
+      resolve({ status, retryAfterMs: retryAfterMs(given['retry-after'], clock.wallMs()) }),
     );
     outgoing.end(content);
     return promise.finally(() => {
