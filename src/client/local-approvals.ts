@@ -3,8 +3,11 @@
  * @module
  */
 
-/** Comes with the page's token if a user is logged in. */
-export const LOGIN_HEADER = 'x-bzzz-login';
+/**
+ * The name of a `meta` element that only `bzzz ui` adds to the page. Its content is `login` if a
+ * user is logged in, and otherwise `host`.
+ */
+export const SERVER_META = 'bzzz-ui';
 
 export interface LocalRequest {
   readonly sessionId: string;

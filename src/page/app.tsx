@@ -11,22 +11,14 @@ import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
 import { AuditView } from './audit.tsx';
 import { CertificatesView } from './certificates.tsx';
-import { type Cluster, ClusterContext, useCluster } from './cluster.tsx';
+import { type Cluster, ClusterContext, Hidden, useCluster } from './cluster.tsx';
 import { FilesView } from './files.tsx';
-import { Freshness } from './freshness.tsx';
+import { ConnectionLost, Freshness } from './freshness.tsx';
 import { HostView } from './host-view.tsx';
 import { Hosts } from './hosts.tsx';
 import { KeyView } from './key-view.tsx';
 import { Keys } from './keys.tsx';
-import {
-  headline,
-  isLimited,
-  type Label,
-  nameLookup,
-  signedInText,
-  type Tone,
-  title,
-} from './labels.ts';
+import { headline, type Label, nameLookup, signedInText, type Tone, title } from './labels.ts';
 import { Badge, Card, Title } from './layout.tsx';
 import { MemberChanges } from './member-changes.tsx';
 import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller.ts';
@@ -130,8 +122,8 @@ export function App({ connector, refused }: Props): JSX.Element {
   const forUser = useUserRequests();
   const pending = overview ? pendingCount(overview, forUser) : 0;
   useEffect(() => {
-    if (overview !== undefined) showInTab(title(overview, pending, load.state === 'lost'));
-  }, [overview, pending, load.state]);
+    if (overview !== undefined) showInTab(title(overview, pending, isLost));
+  }, [overview, pending, isLost]);
   const views = Object.entries(NAVIGATION).filter(([view]) => cluster?.mayOpen(view));
   return (
     <>
@@ -155,9 +147,7 @@ export function App({ connector, refused }: Props): JSX.Element {
           </span>
         )}
         {load.state === 'lost' ? (
-          <span class="state bad" role="alert">
-            Connection lost: {load.why}. Retrying…
-          </span>
+          <Badge tone="bad" text="Connection lost" />
         ) : (
           overview && (
             <a class="headline" href={href('')}>
@@ -174,12 +164,13 @@ export function App({ connector, refused }: Props): JSX.Element {
         </nav>
         {overview && cluster && <Freshness cluster={cluster} overviewAt={overview.receivedAt} />}
       </header>
-      <main>
+      <main class={isLost ? 'old' : undefined}>
+        {load.state === 'lost' && <ConnectionLost error={load.error} hasData={!!overview} />}
         <div class="out" role="status">
           {announcement}
         </div>
         <div class="banner" role="status">
-          {pending > 0 && route.view !== '' && (
+          {pending > 0 && !isLost && route.view !== '' && (
             <a href={href('')}>Review {counted(pending, 'pending approval')}</a>
           )}
         </div>
@@ -225,7 +216,7 @@ function View(props: {
 }): JSX.Element {
   const { route, overview, forUser, announce } = props;
   const { steps } = overview;
-  const { connector, nameOf } = useCluster();
+  const { connector, nameOf, may } = useCluster();
   const [offline, setOffline] = useState<ReadonlySet<string>>(new Set());
   const toggle = (peerId: string): void => {
     const next = new Set(offline);
@@ -259,16 +250,18 @@ function View(props: {
           <div class="columns">
             <div>
               {keys}
-              {!isLimited(overview.user) && (
+              {may('read') ? (
                 <Card title="Recent signatures">
                   <SignatureList signatures={overview.signatures} />
                 </Card>
+              ) : (
+                <Hidden what="warnings, pending changes and recent signatures" />
               )}
             </div>
             <div>
               {overview.user && <OwnPermissions user={overview.user} />}
               <Hosts title="Hosts" {...hosts} />
-              {!isLimited(overview.user) && <ThisHost overview={overview} nameOf={nameOf} />}
+              {may('read') && <ThisHost overview={overview} nameOf={nameOf} />}
             </div>
           </div>
         </>

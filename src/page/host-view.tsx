@@ -3,18 +3,35 @@
  * @module
  */
 import type { JSX } from 'preact';
+import { verbsOf } from '../mpc/keys/key-labels.ts';
 import { RecentEvents } from './audit.tsx';
-import { useCluster } from './cluster.tsx';
+import { Hidden, useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
-import { HOST_STATES } from './hosts.tsx';
+import { HostBadge } from './hosts.tsx';
 import { KeyList } from './keys.tsx';
-import { ago, neededText, span } from './labels.ts';
-import { Badge, Card, Properties, Title } from './layout.tsx';
+import { ago, capitalized, type KeyRow, neededText, type Overview, span } from './labels.ts';
+import { Card, Properties, Title } from './layout.tsx';
 import { href, type Route } from './route.ts';
 import { ThisHost } from './state.tsx';
 
+/** Says how the keys depend on a host. `held` are the keys of the overview that the host holds. */
+function redundancyText(
+  { neededFor }: Overview['hosts'][number],
+  held: readonly KeyRow[],
+  { cannot, rows }: Overview['keys'],
+): string {
+  const unusable = held.filter(({ spare }) => spare < 0);
+  const isPartial = cannot > rows.length;
+  const sentences = [
+    unusable.length > 0 &&
+      `${isPartial ? 'At least ' : ''}${unusable.length} of its keys cannot ${verbsOf(unusable)}`,
+    capitalized(neededText(neededFor)),
+  ].filter(Boolean);
+  return sentences.join('. ') || 'No usable key depends on this host alone';
+}
+
 export function HostView({ id }: Route): JSX.Element {
-  const { overview, nameOf } = useCluster();
+  const { overview, nameOf, may, isLost } = useCluster();
   const { hosts, keys, leader, signatures, at } = overview;
   const host = hosts.find(({ peerId }) => peerId === id) ?? hosts.find(({ name }) => name === id);
   const parents = [{ text: 'Hosts', href: href('hosts') }];
@@ -28,10 +45,12 @@ export function HostView({ id }: Route): JSX.Element {
   const { peerId, self, rttMs, lastSeen } = host;
   const held = keys.rows.filter(({ holders }) => holders.some((one) => one.peerId === peerId));
   const follower = host.voter ? 'Voter' : 'Not a voter';
+  const leading = (since: string): string =>
+    isLost ? 'Was leader' : `Leader for ${span(since, at)}`;
   return (
     <>
       <Title text={nameOf(peerId)} parents={parents}>
-        <Badge {...HOST_STATES[host.state]} />
+        <HostBadge state={host.state} />
       </Title>
       <div class="columns">
         <Card title="Keys held">
@@ -41,7 +60,10 @@ export function HostView({ id }: Route): JSX.Element {
               Only the {keys.rows.length} keys with the fewest spare holders were searched.
             </p>
           ) : (
-            held.length === 0 && <p class="empty">This host holds no keys.</p>
+            held.length === 0 && may('read') && <p class="empty">This host holds no keys.</p>
+          )}
+          {!may('read') && (
+            <Hidden what={held.length > 0 ? 'any other keys of this host' : "this host's keys"} />
           )}
         </Card>
         <Card title="Details">
@@ -49,18 +71,19 @@ export function HostView({ id }: Route): JSX.Element {
             of={{
               Address: self ? 'This host' : host.address,
               Role: host.role,
-              Election:
-                leader?.peerId === peerId ? `Leader for ${span(leader.since, at)}` : follower,
+              Election: leader?.peerId === peerId ? leading(leader.since) : follower,
               Version: host.version,
-              'Round-trip time': rttMs !== null && `${rttMs.toFixed(1)} ms`,
+              'Round-trip time': rttMs !== null && !isLost && `${rttMs.toFixed(1)} ms`,
               'Last seen': !self && (lastSeen === null ? 'Not seen yet' : ago(lastSeen, at)),
-              Redundancy: neededText(host.neededFor) || 'No key depends on this host alone',
+              Redundancy: may('read')
+                ? redundancyText(host, held, keys)
+                : 'Hidden by your permissions',
               'Peer ID': <Command text={peerId} label="peer ID" />,
             }}
           />
         </Card>
       </div>
-      {self && <ThisHost overview={overview} nameOf={nameOf} />}
+      {self && may('read') && <ThisHost overview={overview} nameOf={nameOf} />}
       <RecentEvents
         title="Recent activity"
         filter={self ? {} : { peer: peerId }}

@@ -6,9 +6,10 @@
 
 import type { JSX } from 'preact';
 import { learnerText } from '../base/learner-text.ts';
-import { HostLink } from './cluster.tsx';
+import { HostLink, useCluster } from './cluster.tsx';
 import { ago, type Label, type NameLookup, neededText, type Overview, span } from './labels.ts';
 import { Badge, Card } from './layout.tsx';
+import { TextWithCode } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
 
 interface Props {
@@ -21,27 +22,35 @@ interface Props {
 
 type Host = Overview['hosts'][number];
 
-export const HOST_STATES: Readonly<Record<Host['state'], Label>> = {
+const HOST_STATES: Readonly<Record<Host['state'], Label>> = {
   ready: { tone: 'good', text: 'Ready' },
   'not ready': { tone: 'warn', text: 'Not ready' },
   away: { tone: 'bad', text: 'Offline' },
 };
 
+/** A host's state. Without a connection, the page knows only what it was. */
+export function HostBadge({ state }: Pick<Host, 'state'>): JSX.Element {
+  const label = HOST_STATES[state];
+  if (!useCluster().isLost) return <Badge {...label} />;
+  return <span class="state unknown">Unknown, was {label.text.toLowerCase()}</span>;
+}
+
 /**
  * Returns short facts about a host. Omits the role if it is the default (`persistent`), and the
  * version if it equals this host's.
  */
-function factsOf(host: Host, { hosts, leader, version, at }: Overview): readonly string[] {
+function factsOf(host: Host, overview: Overview, isLost: boolean): readonly string[] {
+  const { hosts, leader, version, at } = overview;
   const { peerId, self, state, role, voter, address, rttMs, lastSeen } = host;
   const leads = leader !== null && leader.peerId === peerId;
   return [
     self ? 'this host' : (address ?? ''),
-    leads ? `leader for ${span(leader.since, at)}` : '',
+    leads ? (isLost ? 'was leader' : `leader for ${span(leader.since, at)}`) : '',
     voter && hosts.some((one) => !one.voter) ? 'voter' : '',
     host.learner ? learnerText(host.learner) : '',
     role === 'persistent' ? '' : role,
     host.version === null || host.version === version ? '' : `version ${host.version}`,
-    rttMs === null ? '' : `${rttMs.toFixed(1)} ms round trip`,
+    rttMs === null || isLost ? '' : `${rttMs.toFixed(1)} ms round trip`,
     state === 'ready' ? '' : lastSeen === null ? 'not seen yet' : `last seen ${ago(lastSeen, at)}`,
     state === 'away' ? 'run bzzz doctor on that host to diagnose' : '',
     neededText(host.neededFor),
@@ -53,18 +62,22 @@ function factsOf(host: Host, { hosts, leader, version, at }: Overview): readonly
  * without it.
  */
 export function Hosts({ title, overview, nameOf, offline, toggle }: Props): JSX.Element {
-  const { hosts, leader } = overview;
+  const { isLost } = useCluster();
+  const { hosts, leader, keys, warnings } = overview;
+  const whyNoLeader = warnings.find(({ id }) => id === 'no-leader');
   const isReady = ({ state }: Host): boolean => state === 'ready';
   const sorted = [...hosts.filter((host) => !isReady(host)), ...hosts.filter(isReady)];
   const { shown, button } = useTruncatedList(sorted, 10);
   return (
     <Card title={title}>
-      {leader === null && (
+      {leader === null && !isLost && (
         <p>
           <span class="state warn">No leader</span>{' '}
-          <small>
-            Signing still works, but hosts cannot be added or removed until a leader is elected.
-          </small>
+          {whyNoLeader && (
+            <small>
+              <TextWithCode of={whyNoLeader.text} />
+            </small>
+          )}
         </p>
       )}
       <ul>
@@ -78,7 +91,7 @@ export function Hosts({ title, overview, nameOf, offline, toggle }: Props): JSX.
                   <HostLink peerId={peerId} />
                 </span>
                 <span class="at-end">
-                  {isReady(host) && (
+                  {isReady(host) && keys.total > 0 && (
                     <button
                       type="button"
                       class="small"
@@ -90,10 +103,10 @@ export function Hosts({ title, overview, nameOf, offline, toggle }: Props): JSX.
                       <span class="out"> ({name})</span>
                     </button>
                   )}
-                  <Badge {...HOST_STATES[state]} />
+                  <HostBadge state={state} />
                 </span>
               </div>
-              <p class="soft">{factsOf(host, overview).join(', ')}</p>
+              <p class="soft">{factsOf(host, overview, isLost).join(', ')}</p>
             </li>
           );
         })}

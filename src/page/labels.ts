@@ -17,6 +17,7 @@ import {
   verbsFor,
   verbsOf,
 } from '../mpc/keys/key-labels.ts';
+import { may } from './permissions.ts';
 
 export type Overview = Routes['GET /v1/overview']['result'];
 
@@ -185,8 +186,16 @@ export function summary({ keys }: Overview): Label | undefined {
 
 /** Summarizes the state of the cluster. It is green only if there are no warnings. */
 export function headline(overview: Overview & { readonly user?: User | null }): Label {
-  const none = isLimited(overview.user ?? null) ? 'Connected' : 'No keys yet';
+  const seesAll = may({ user: null, ...overview }, 'read');
+  const none = seesAll ? 'No keys yet' : 'Connected';
   const { tone, text } = summary(overview) ?? { tone: 'good', text: none };
+  // The warnings are hidden from this user, but the hosts are not.
+  const down = seesAll ? 0 : overview.hosts.filter(({ state }) => state !== 'ready').length;
+  if (down > 0)
+    return {
+      tone: tone === 'bad' ? tone : 'warn',
+      text: `${text}, ${counted(down, 'host')} unavailable`,
+    };
   const { length } = overview.warnings;
   if (length === 0) return { tone, text };
   const isBad = tone === 'bad' || overview.warnings.some(({ severity }) => severity === 'error');

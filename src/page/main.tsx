@@ -10,7 +10,8 @@ import type { Connector } from '../client/types.ts';
 import { App } from './app.tsx';
 import { errorText } from './labels.ts';
 import { isRoute } from './route.ts';
-import { clearToken, loadToken, saveToken } from './token.ts';
+import { TextWithCode } from './text.tsx';
+import { clearToken, isLocalServer, loadToken, saveToken } from './token.ts';
 
 function Page(): JSX.Element | null {
   const [connector, setConnector] = useState<Connector | null>();
@@ -21,22 +22,44 @@ function Page(): JSX.Element | null {
   useEffect(() => {
     loadToken().then(use, (thrown: unknown) => setLinkError(errorText(thrown)));
   }, []);
-  if (linkError !== undefined) {
-    return (
-      <main class="entry">
-        <h1 class="brand">bzzz</h1>
-        <p role="alert">{linkError}</p>
-      </main>
+  if (linkError !== undefined) return <Reopen why={linkError} />;
+  if (connector === undefined) return null;
+  if (connector === null && !isLocalServer()) return <LoginForm onLogin={use} refusal={refusal} />;
+  if (connector === null) {
+    return refusal === '' ? (
+      <Reopen why="For security, the web UI works only in the tab in which you opened its URL." />
+    ) : (
+      <Reopen why={`Access was refused: ${refusal}.`} isRetryable />
     );
   }
-  if (connector === undefined) return null;
-  if (connector === null) return <LoginForm onLogin={use} refusal={refusal} />;
   const refused = (why: string): void => {
-    clearToken();
+    // The token of `bzzz ui` cannot be entered again, and works once the user has logged in again.
+    if (!isLocalServer()) clearToken();
     setRefusal(why);
     setConnector(null);
   };
   return <App connector={connector} refused={refused} />;
+}
+
+/** Takes the place of the login form with `bzzz ui`, which accepts no API token. */
+function Reopen(props: { readonly why: string; readonly isRetryable?: boolean }): JSX.Element {
+  return (
+    <main class="entry">
+      <h1 class="brand">bzzz</h1>
+      <p role="alert">
+        <TextWithCode of={props.why} />
+      </p>
+      <p>
+        To open the web UI here, run <code>bzzz ui</code> again, and paste the new URL that it
+        prints into this tab.
+      </p>
+      {props.isRetryable && (
+        <button type="button" onClick={() => location.reload()}>
+          Try again
+        </button>
+      )}
+    </main>
+  );
 }
 
 function LoginForm({

@@ -10,12 +10,12 @@ import type { Connector } from '../client/types.ts';
 import { missingScope } from './cluster.tsx';
 import {
   errorText,
-  isLimited,
   type Overview,
   type Replacement,
   separateChanges,
   type User,
 } from './labels.ts';
+import { may } from './permissions.ts';
 
 /** The overview and the host replacements, whose key changes it does not list separately. */
 export type Snapshot = Overview & {
@@ -30,7 +30,7 @@ export type LoadState =
   | { readonly state: 'loading' }
   | { readonly state: 'live'; readonly overview: Snapshot }
   /** The daemon is not responding. `overview` is the last one received. */
-  | { readonly state: 'lost'; readonly overview: Snapshot | undefined; readonly why: string }
+  | { readonly state: 'lost'; readonly overview: Snapshot | undefined; readonly error: unknown }
   | { readonly state: 'refused'; readonly why: string };
 
 const THROTTLE_MS = 250;
@@ -98,10 +98,11 @@ export class OverviewPoller {
     while (!signal.aborted) {
       try {
         // A user without `read` gets no events, and relies on polling.
-        if (this.#last !== undefined && !isLimited(this.#last.user))
+        if (this.#last !== undefined && may(this.#last, 'read'))
           for await (const _event of this.#connector.events({ signal })) this.refresh();
       } catch {
-        // The next fetch detects the failure and displays it.
+        // The fetch displays the failure.
+        if (!signal.aborted) this.refresh();
       }
       await new Promise((done) => setTimeout(done, this.#last ? RETRY_MS : THROTTLE_MS));
     }
@@ -123,7 +124,7 @@ export class OverviewPoller {
         const lacksRead = 'This API token lacks the read scope, which the web UI needs.';
         return this.#onChange({ state: 'refused', why: missingScope(thrown) ? lacksRead : why });
       }
-      this.#onChange({ state: 'lost', overview: this.#last, why });
+      this.#onChange({ state: 'lost', overview: this.#last, error: thrown });
       next = RETRY_MS;
     } finally {
       this.#isFetching = false;
@@ -138,9 +139,9 @@ export class OverviewPoller {
       this.#connector.call('GET /v1/overview', { timeoutMs: TIMEOUT_MS }),
       this.#user(),
     ]);
-    const replacements = isLimited(user)
-      ? []
-      : await this.#connector.call('GET /v1/replacements', { timeoutMs: TIMEOUT_MS });
+    const replacements = may({ ...overview, user }, 'read')
+      ? await this.#connector.call('GET /v1/replacements', { timeoutMs: TIMEOUT_MS })
+      : [];
     const questions = separateChanges(overview, replacements);
     return { ...overview, questions, replacements, user, receivedAt: Date.now() };
   }

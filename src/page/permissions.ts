@@ -3,7 +3,10 @@
  * @module
  */
 import { permissionsOf } from '../access/permissions.ts';
-import type { Overview, User } from './labels.ts';
+import type { Routes } from '../client/types.ts';
+
+type Overview = Routes['GET /v1/overview']['result'];
+type User = NonNullable<Routes['GET /v1/whoami']['result']['user']>;
 
 /**
  * - `read`: everything that the scope `read` covers, such as all keys, warnings and sessions.
@@ -14,7 +17,7 @@ import type { Overview, User } from './labels.ts';
  */
 export type Ability = 'read' | 'keys' | 'files' | 'audit' | 'users' | 'tokens' | 'replace';
 
-export type Viewer = Pick<Overview, 'caller' | 'keys'> & { readonly user: User | null };
+type Viewer = Pick<Overview, 'caller' | 'keys'> & { readonly user: User | null };
 
 function userMay(user: User, ability: Ability): boolean {
   if (ability === 'tokens' || ability === 'replace') return false;

@@ -5,14 +5,15 @@
  */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { deciderText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { LIMITS } from '../base/limits.ts';
+import { keyStateText, movedCount } from '../mpc/replacement/underway.ts';
 import { Failure, type Query, useCluster } from './cluster.tsx';
 import { type NameLookup, type Replacement, withNames } from './labels.ts';
 import { Card, Properties } from './layout.tsx';
-import { Text } from './text.tsx';
+import { Text, TextWithCode } from './text.tsx';
 
 type Key = Replacement['keys'][number];
 
@@ -36,11 +37,40 @@ function outcomeText(key: Key, nameOf: NameLookup): string {
     .join('; ');
 }
 
+/** Counts the keys that have yet to move by their state, in the words of `bzzz roster replace`. */
+function progressLines({ keys }: Replacement, nameOf: NameLookup): readonly string[] {
+  const remaining = keys.filter(({ state, changes }) => state !== 'done' && changes.length > 0);
+  const groups = Map.groupBy(remaining, (key) => {
+    const text = keyStateText(key, joinNames(key.waitingFor.map(nameOf).sort()));
+    // The missing steps have their own lines.
+    const reason = key.state === 'offline' ? undefined : key.reason;
+    return reason === undefined ? text : `${text}: ${withNames(reason, nameOf)}`;
+  });
+  return [...groups].map(([text, { length }]) => `${counted(length, 'key')} ${text}`);
+}
+
+function preparationText(
+  { peerId, command, unlisted = [] }: NonNullable<Replacement['preparations']>[number],
+  nameOf: NameLookup,
+): string {
+  const owner = `The owner of ${nameOf(peerId)}`;
+  return command === 'recovery unlock'
+    ? `${owner} must unlock it with its recovery key.`
+    : `${owner} must add ${joinNames(unlisted.map(nameOf).sort())} to its recovery list.`;
+}
+
+const linesOf = (texts: readonly string[]): JSX.Element[] =>
+  texts.map((text) => (
+    <div key={text}>
+      <TextWithCode of={text} />
+    </div>
+  ));
+
 export function ReplacementCard(props: {
   readonly of: Replacement;
   readonly announce: (text: string) => void;
 }): JSX.Element {
-  const { connector, nameOf } = useCluster();
+  const { connector, overview, nameOf, may, isLost, reload } = useCluster();
   const latest = props.of;
   // The list under review changes only on request, so that an approval covers only what was shown.
   const [reviewed, setReviewed] = useState(latest);
@@ -49,6 +79,10 @@ export function ReplacementCard(props: {
   const known = new Set(changesOf(reviewed));
   const isWaiting = latest.keys.some((key) => key.answer === 'waiting');
   const isOutdated = isWaiting && changesOf(latest).some((id) => !known.has(id));
+  // The card then lists the decision. If that expires, the buttons must work again.
+  useEffect(() => {
+    if (!isWaiting) setAnswer({});
+  }, [isWaiting]);
   const decide = async (decision: 'Approved' | 'Denied'): Promise<void> => {
     setAnswer({ value: 'Sending…' });
     const path = { id: latest.id };
@@ -57,7 +91,8 @@ export function ReplacementCard(props: {
         const body = { changes: [...known], reason };
         await connector.call('POST /v1/replacements/{id}/approve', { path, body });
       } else await connector.call('POST /v1/replacements/{id}/deny', { path, body: { reason } });
-      setAnswer({ value: `${decision}.` });
+      setAnswer({ value: `${decision} for ${nameOf(overview.self)}.` });
+      reload();
       props.announce(`${decision} the host replacement.`);
     } catch (error) {
       setAnswer({ error });
@@ -71,14 +106,14 @@ export function ReplacementCard(props: {
     outcomeText(key, nameOf),
   );
   const pairs = latest.hosts.map((pair) => `${nameOf(pair.old)} with ${nameOf(pair.new)}`);
-  const waitingFor = [...new Set(latest.keys.flatMap((key) => key.waitingFor))].map(nameOf);
-  const moved = latest.keys.filter(({ state }) => state === 'done').length;
+  const progress = progressLines(latest, nameOf);
+  const missing = (latest.preparations ?? []).map((one) => preparationText(one, nameOf));
   const isSent = answer.value !== undefined;
   return (
     <Card
       title={`Replace ${joinNames(pairs)}`}
       isUrgent={latest.pending}
-      action={<small>{`${moved} of ${counted(latest.keys.length, 'key')} moved`}</small>}
+      action={<small>{movedCount(latest)} moved</small>}
     >
       <Properties
         of={{
@@ -87,12 +122,23 @@ export function ReplacementCard(props: {
               {pair.new}
             </code>
           )),
-          'Waiting for': joinNames(waitingFor),
-          Decisions: latest.decisions.map(({ peerId, state, by, reason: why }) => (
-            <div key={peerId}>
-              <Text of={`${state} by ${deciderText(by, nameOf(peerId))}${why && `: ${why}`}`} />
-            </div>
-          )),
+          Progress: progress.length > 0 && linesOf(progress),
+          'Missing steps': missing.length > 0 && (
+            <>
+              {linesOf(missing)}
+              <small>
+                Until then, protected keys do not move, even if they are approved. The commands are
+                listed under “Remaining steps”.
+              </small>
+            </>
+          ),
+          Decisions:
+            latest.decisions.length > 0 &&
+            latest.decisions.map(({ peerId, state, by, reason: why }) => (
+              <div key={peerId}>
+                <Text of={`${state} by ${deciderText(by, nameOf(peerId))}${why && `: ${why}`}`} />
+              </div>
+            )),
         }}
       />
       {[...groups].map(([text, keys]) => (
@@ -113,7 +159,14 @@ export function ReplacementCard(props: {
           </button>
         </p>
       )}
-      {isWaiting && (
+      {isWaiting && !may('replace') && (
+        <p class="soft">
+          You cannot decide on this replacement here. That takes the owner of{' '}
+          <Text of={nameOf(overview.self)} />, or a token of that host with the scope{' '}
+          <code>replace</code>.
+        </p>
+      )}
+      {isWaiting && may('replace') && (
         <div class="answer">
           <label>
             Reason (optional)<span class="out"> for the replacement</span>
@@ -128,17 +181,17 @@ export function ReplacementCard(props: {
           <button
             type="button"
             class="main"
-            disabled={isSent}
+            disabled={isSent || isLost}
             onClick={() => void decide('Approved')}
           >
             Approve replacement
           </button>
-          <button type="button" disabled={isSent} onClick={() => void decide('Denied')}>
+          <button type="button" disabled={isSent || isLost} onClick={() => void decide('Denied')}>
             Deny replacement
           </button>
         </div>
       )}
-      {isSent && <p class="soft">{answer.value}</p>}
+      {isSent && isWaiting && <p class="soft">{answer.value}</p>}
       {answer.error !== undefined && <Failure error={answer.error} />}
     </Card>
   );

@@ -7,6 +7,7 @@ import type { JSX } from 'preact';
 import { loginCaller } from '../access/types.ts';
 import { componentName } from '../base/backend-names.ts';
 import { callerName } from '../base/caller-text.ts';
+import { counted } from '../base/counted.ts';
 import { Caller } from './caller.tsx';
 import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
@@ -104,17 +105,33 @@ export function SignatureList({ signatures }: Pick<Overview, 'signatures'>): JSX
 
 const TONES: Readonly<Record<string, Tone>> = { healthy: 'good', degraded: 'warn', failed: 'bad' };
 
-/** Formats the latency and error rate of one backend, or a dash if it has served no requests. */
-const backendStats = (requests: number, ms: number, errors: number): string =>
-  requests === 0 ? '–' : `${ms.toFixed(1)} ms, ${(100 * errors).toFixed(1)}% errors`;
+/** Formats the latency and error rate of each backend that has served requests. */
+function metricsText(m: NonNullable<Overview['components'][number]['metrics']>): string {
+  const backend = (name: string, requests: number, ms: number, errors: number): string[] =>
+    requests === 0
+      ? []
+      : [`${name} backend: ${ms.toFixed(1)} ms, ${(100 * errors).toFixed(1)}% errors`];
+  return [
+    ...backend('Local', m.mock_requests, m.avg_latency_mock, m.error_rate_mock),
+    ...backend('Network', m.real_requests, m.avg_latency_real, m.error_rate_real),
+    counted(m.fallback_events, 'fallback'),
+  ].join('. ');
+}
 
 /**
- * Shows this host's uptime and health. The component table starts expanded if any component is
+ * Shows this host's uptime and health. The list of components starts expanded if any component is
  * unhealthy.
  */
 export function ThisHost({ overview, nameOf }: Props): JSX.Element {
   const { components, changes, at, self, version, startedAt } = overview;
   const unhealthy = components.filter(({ health }) => health.status !== 'healthy');
+  if (useCluster().isLost) {
+    return (
+      <Card title="This host">
+        <p class="empty">The health of {nameOf(self)} is unknown.</p>
+      </Card>
+    );
+  }
   return (
     <section aria-labelledby="this-host">
       <h2 id="this-host">This host</h2>
@@ -142,40 +159,24 @@ export function ThisHost({ overview, nameOf }: Props): JSX.Element {
   );
 }
 
-/** A table of components, with the metrics of the local and network backends side by side. */
+/** Lists the components, with the metrics of their local and network backends. */
 function Components({ components }: Pick<Overview, 'components'>): JSX.Element {
   return (
-    // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll the table
-    <section class="scroll" aria-label="Component health" tabIndex={0}>
-      <table>
-        <thead>
-          <tr>
-            <th scope="col">Component</th>
-            <th scope="col">Status</th>
-            <th scope="col">Local backend</th>
-            <th scope="col">Network backend</th>
-            <th scope="col">Fallbacks</th>
-          </tr>
-        </thead>
-        <tbody>
-          {components.map(({ health, metrics: m }) => (
-            <tr key={health.component}>
-              <th scope="row">{componentName(health.component)}</th>
-              <td>
-                <span class={`state ${TONES[health.status]}`}>{health.status}</span>
-                {health.reason !== undefined && <p class="soft">{health.reason}</p>}
-              </td>
-              <td class="number">
-                {m && backendStats(m.mock_requests, m.avg_latency_mock, m.error_rate_mock)}
-              </td>
-              <td class="number">
-                {m && backendStats(m.real_requests, m.avg_latency_real, m.error_rate_real)}
-              </td>
-              <td class="number">{m === null ? '' : m.fallback_events}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </section>
+    <ul aria-label="Component health">
+      {components.map(({ health, metrics }) => (
+        <li key={health.component}>
+          <div class="row">
+            <span class="name">{componentName(health.component)}</span>
+            <span class={`state ${TONES[health.status]}`}>{health.status}</span>
+          </div>
+          {health.reason !== undefined && (
+            <p>
+              <TextWithCode of={health.reason} />
+            </p>
+          )}
+          {metrics && <p class="soft">{metricsText(metrics)}</p>}
+        </li>
+      ))}
+    </ul>
   );
 }

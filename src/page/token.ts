@@ -6,13 +6,13 @@
  */
 
 import { bearerOf, parseToken, tokenWords } from '../base/token-text.ts';
-import { LOGIN_HEADER } from '../client/local-approvals.ts';
+import { SERVER_META } from '../client/local-approvals.ts';
 import { isRoute } from './route.ts';
 
 const KEY = 'token';
 
 /**
- * Returns the token for this tab, or undefined if the user has to enter one.
+ * Returns the token for this tab, or undefined if it has none.
  * @throws if the one-time code is rejected and the tab has no token.
  */
 export async function loadToken(): Promise<string | undefined> {
@@ -21,16 +21,11 @@ export async function loadToken(): Promise<string | undefined> {
   const code = location.hash.slice(1);
   // Remove the code from the browser history.
   history.replaceState(null, '', location.pathname);
+  if (!isLocalServer()) return stored;
   const answer = await fetch('/session', { method: 'POST', body: code });
-  if (answer.ok) {
-    sessionStorage.setItem(LOGIN_HEADER, String(answer.headers.has(LOGIN_HEADER)));
-    return saveToken(await answer.text());
-  }
-  // A daemon has no `/session`, and responds with another status.
-  if (stored !== undefined || answer.status !== 403) return stored;
-  throw new Error(
-    'This URL has already been used or has expired. Run bzzz ui again for a new one.',
-  );
+  if (answer.ok) return saveToken(await answer.text());
+  if (stored !== undefined) return stored;
+  throw new Error('This URL has already been used or has expired.');
 }
 
 /**
@@ -44,8 +39,14 @@ export function saveToken(pasted: string): string {
   return token;
 }
 
+const serverKind = (): string | undefined =>
+  document.querySelector<HTMLMetaElement>(`meta[name=${SERVER_META}]`)?.content;
+
+/** Whether `bzzz ui` serves this page. It accepts only the token that it issued to one tab. */
+export const isLocalServer = (): boolean => serverKind() !== undefined;
+
 /** Whether `bzzz ui` serves this page for a user who is logged in. */
-export const isLocalLogin = (): boolean => sessionStorage.getItem(LOGIN_HEADER) === 'true';
+export const isLocalLogin = (): boolean => serverKind() === 'login';
 
 export const storedBearer = (): string => bearerOf(parseToken(sessionStorage.getItem(KEY) ?? ''));
 

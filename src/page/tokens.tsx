@@ -13,7 +13,7 @@ import { Text } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
 
 export function TokensView(): JSX.Element {
-  const { overview, nameOf } = useCluster();
+  const { overview, nameOf, may } = useCluster();
   const host = nameOf(overview.self);
   return (
     <>
@@ -22,7 +22,7 @@ export function TokensView(): JSX.Element {
           Tokens issued by {host}. To manage them, use <code>bzzz token</code> on that host.
         </p>
       </Title>
-      {overview.caller?.isOwner ? (
+      {may('tokens') ? (
         <Tokens />
       ) : (
         <p class="notice" role="alert">
@@ -37,10 +37,8 @@ export function TokensView(): JSX.Element {
 function Tokens(): JSX.Element {
   const { connector, overview } = useCluster();
   const { at } = overview;
-  const tokens = useQuery(
-    'tokens',
-    () => connector.call('GET /v1/tokens', { query: { all: '1' } }),
-    at,
+  const tokens = useQuery('tokens', () =>
+    connector.call('GET /v1/tokens', { query: { all: '1' } }),
   );
   const { shown, button } = useTruncatedList(tokens.value ?? [], 50);
   return (

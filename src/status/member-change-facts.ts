@@ -11,7 +11,7 @@ import type { Progress } from './step-facts.ts';
 
 export async function memberChangeFacts(
   node: Node,
-  { covered }: Progress,
+  { covered, facts }: Progress,
   viewer: Viewer,
 ): Promise<MemberChanges> {
   const { roster, network, endorsements, accessChanges } = node;
@@ -29,6 +29,7 @@ export async function memberChangeFacts(
     self: roster.self,
     viewer,
     members: new Set(roster.view.members.keys()),
+    hasRecoveryList: facts?.hasRecoveryList === true,
     nameOf: (peer) => network.names.reference(peer as PeerId),
     changes: await Promise.all(changes),
   };

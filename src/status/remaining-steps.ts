@@ -13,6 +13,7 @@ import type { Step } from '../base/step-text.ts';
 import type { WarningId } from '../base/warning-ids.ts';
 import type { ReplacementView } from '../mpc/api/replacements.ts';
 import {
+  approvalOptions,
   isUnderway,
   memberChangesOf,
   OWN_LIST,
@@ -284,8 +285,8 @@ function approvalSteps(
   facts: StepFacts,
 ): readonly Step[] {
   const hosts = namesOf(owners, facts);
-  if (!facts.hasRecoveryList) return [step(hosts, text, `${command} --no-wait`)];
-  return [...hosts.map(copyListStep), step(hosts, text, `${command}${OWN_LIST} --no-wait`)];
+  const approval = step(hosts, text, command + approvalOptions(facts.hasRecoveryList));
+  return [...(facts.hasRecoveryList ? hosts.map(copyListStep) : []), approval];
 }
 
 const approversOf = ({ decisions }: ReplacementView): readonly string[] =>

@@ -282,7 +282,9 @@ describe.skipIf(lacksBrowser('the card of a membership change'))(
       const removal = card
         .page()
         .getByRole('region', { name: 'Remove n3, as part of a host replacement' });
-      expect(await commandOf(removal, 'Approve')).toBe(`sudo bzzz roster replace n3 ${peerId}`);
+      expect(await commandOf(removal, 'Approve')).toBe(
+        `sudo bzzz roster replace n3 ${peerId} --no-wait`,
+      );
       await inspectView('pending-replacement', card.page());
       await type(n2, await commandOf(removal, 'Cancel'));
       expect((await rosterOf(n2)).pending).not.toContainEqual(

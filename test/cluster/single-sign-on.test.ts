@@ -14,6 +14,7 @@ import { signIn, startProvider } from '../support/identity-provider.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { Users } from '../support/users.ts';
+import { openUi } from '../support/web-ui.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'bzzz-sso-'));
 const trust = { NODE_EXTRA_CA_CERTS: join(dir, 'ca.pem') };
@@ -148,6 +149,14 @@ describe.skipIf(lacksBrowser('single sign-on'))('a person', () => {
       stdout: expect.stringMatching(/^ *user +ada$/m),
     });
     await must('ada', 'bzzz sign release --message hello');
+  });
+
+  it('uses the web UI with that login', async () => {
+    const { env } = users.get('ada');
+    const page = await openUi(browser, { ...env, ...trust, BZZZ_TOKEN_FILE: undefined });
+    await page.getByText('Signed in as ada').waitFor();
+    await page.getByRole('region', { name: 'Keys' }).getByRole('link', { name: 'release' }).click();
+    await page.getByRole('region', { name: 'Holders' }).getByRole('link', { name: 'n2' }).waitFor();
   });
 
   it('is told of a canceled sign-in, and of an account that is no user', async () => {

@@ -159,7 +159,7 @@ describe('the advice', () => {
       'owner',
       B,
       'replace',
-      /^If you are replacing.*peer ID.*: sudo bzzz roster replace office NEW$/,
+      /^If you are replacing.*peer ID.*: sudo bzzz roster replace office NEW --no-wait$/,
     ],
     ['owner', C, 'successor', /^You cannot.* owner of cellar to/],
     ['group', B, 'remove', /^You cannot.*: sudo/],

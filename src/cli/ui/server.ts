@@ -17,7 +17,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../base/token-text.ts';
 import type { HostRequest } from '../../client/host.ts';
-import { LOGIN_HEADER } from '../../client/local-approvals.ts';
+import { SERVER_META } from '../../client/local-approvals.ts';
 import { dial } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { HttpHost } from '../../client/node/http-host.ts';
@@ -102,15 +102,14 @@ export async function serveUi(
     lingerIfUnread(incoming, outgoing);
     response(incoming, outgoing).catch((thrown: unknown) => {
       const failure = toBzzzError(thrown);
-      const { http, message, code: error, details } = failure;
       if (outgoing.headersSent) return outgoing.destroy();
       // The rest of the body may be unread, so the connection is not reused.
-      outgoing.writeHead(http, {
+      outgoing.writeHead(failure.http, {
         'content-type': 'application/json',
         connection: 'close',
         ...errorHeaders(failure, incoming.headers.authorization),
       });
-      outgoing.end(JSON.stringify({ error: { code: error, message, details } }));
+      outgoing.end(JSON.stringify({ error: failure.toShape() }));
     });
   });
 
@@ -118,7 +117,12 @@ export async function serveUi(
     checkHostAndOrigin(incoming, NAMES);
     const { authorization } = incoming.headers;
     const { pathname } = new URL(incoming.url ?? '/', 'http://localhost');
-    if (PAGE_PATHS.some((known) => known === pathname)) {
+    if (pathname === '/') {
+      const { bytes, headers } = await pageFile(pathname);
+      const meta = `<meta name="${SERVER_META}" content="${'hosts' in upstream ? 'login' : 'host'}">`;
+      const html = new TextDecoder().decode(bytes).replace('</head>', `${meta}</head>`);
+      outgoing.writeHead(200, headers).end(html);
+    } else if (PAGE_PATHS.some((known) => known === pathname)) {
       const { bytes, headers } = await pageFile(pathname, incoming.headers['accept-encoding']);
       outgoing.writeHead(200, headers).end(bytes);
     } else if (pathname === '/session') await exchangeCode(incoming, outgoing);
@@ -130,7 +134,7 @@ export async function serveUi(
       outgoing.once('close', () => closed.abort());
       if ('hosts' in upstream) await serveUser(incoming, outgoing, upstream, closed.signal);
       else await forward(incoming, outgoing, upstream, closed.signal);
-    } else throw new BzzzError('NO_TOKEN', 'open the most recent URL printed by `bzzz ui`');
+    } else throw new BzzzError('NO_TOKEN', 'this tab belongs to an earlier run of `bzzz ui`');
   }
 
   async function exchangeCode(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
@@ -139,11 +143,7 @@ export async function serveUi(
     if (use !== 1) return void outgoing.writeHead(403).end();
     listener.used();
     const token = formatToken({ ...own, endpoints: [`127.0.0.1:${portOf()}`] });
-    outgoing.writeHead(200, {
-      'content-type': 'text/plain',
-      'cache-control': 'no-store',
-      ...('hosts' in upstream && { [LOGIN_HEADER]: '1' }),
-    });
+    outgoing.writeHead(200, { 'content-type': 'text/plain', 'cache-control': 'no-store' });
     outgoing.end(token);
   }
 

@@ -3,6 +3,7 @@
  * so it must not load any library.
  * @module
  */
+import { counted } from '../../base/counted.ts';
 import { ADD_LINES_COMMAND, UNLOCK_COMMAND } from '../../base/hints.ts';
 import type { Preparation, ReplacementKeyView, ReplacementView } from '../api/replacements.ts';
 
@@ -36,6 +37,36 @@ export const replaceCommandWithIds = (view: Hosts, nameOf: NameLookup): string =
 
 /** The option with which a command takes the owners' copy of the recovery list. */
 export const OWN_LIST = ' --recovery hosts.txt';
+
+/** The options of an owner's approval, wherever the daemon suggests the command. */
+export const approvalOptions = (hasRecoveryList: boolean): string =>
+  `${hasRecoveryList ? OWN_LIST : ''} --no-wait`;
+
+/**
+ * Describes a key's progress, without its reason.
+ * @param hosts the names of the hosts in `waitingFor`.
+ */
+export const keyStateText = ({ state, reason }: ReplacementKeyView, hosts: string): string =>
+  ({
+    approval: `waiting for approval on ${hosts}`,
+    // Only a missing preparation gives this state a reason.
+    offline:
+      reason === undefined
+        ? `waiting for ${hosts} to be online and ready`
+        : `waiting for a missing step on ${hosts}`,
+    moving: 'in progress',
+    done: 'moved',
+    denied: 'not moved',
+    blocked: 'cannot be moved',
+    retired: 'skipped: retired',
+  })[state];
+
+/** Counts the moved keys, as in `2 of 3 keys`. Retired keys do not move. */
+export function movedCount({ keys }: Pick<ReplacementView, 'keys'>): string {
+  const inUse = keys.filter(({ state }) => state !== 'retired');
+  const done = inUse.filter(({ state }) => state === 'done');
+  return `${done.length} of ${counted(inUse.length, 'key')}`;
+}
 
 /** The command that the owner of a host must run before protected keys can move. */
 export function preparationCommand(

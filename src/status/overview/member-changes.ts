@@ -12,7 +12,7 @@ import { compareText } from '../../base/bytes.ts';
 import { withSudo } from '../../base/hints.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
-import { replaceCommandWithIds } from '../../mpc/replacement/underway.ts';
+import { approvalOptions, replaceCommandWithIds } from '../../mpc/replacement/underway.ts';
 import { type KeyAvailability, MAX_NAMES } from '../../node/key-availability.ts';
 import { peerOf } from '../../roster/endorsement-rules.ts';
 import {
@@ -43,6 +43,7 @@ export interface MemberChanges {
   readonly self: PeerId;
   readonly viewer: Viewer;
   readonly members: ReadonlySet<string>;
+  readonly hasRecoveryList?: boolean;
   /** Returns a host's name in a form that commands accept. */
   readonly nameOf: (peer: string) => string;
   readonly changes: readonly MemberChange[];
@@ -52,6 +53,12 @@ type Key = Pick<KeyAvailability, 'name' | 'threshold' | 'holders'>;
 type Action = NonNullable<MemberChangeDetails['cancel']>;
 
 const subjectOf = ({ change }: MemberChange): string => `${change.kind} ${peerOf(change)}`;
+
+/** The same command as in the remaining steps. */
+const replacementCommand = (
+  replacement: Pick<ReplacementView, 'hosts'>,
+  { nameOf, hasRecoveryList = false }: MemberChanges,
+): string => replaceCommandWithIds(replacement, nameOf) + approvalOptions(hasRecoveryList);
 
 export function describeMemberChanges(
   facts: MemberChanges,
@@ -66,7 +73,7 @@ export function describeMemberChanges(
     if (change.kind === 'recover' || requester === undefined) return [];
     // The steps say to approve this host as a lost host's successor, and not on its own.
     if (isStep && replacement === undefined) return [];
-    const replace = replacement && replaceCommandWithIds(replacement, nameOf);
+    const replace = replacement && replacementCommand(replacement, facts);
     const { text, remedy, command } = pendingText(pending, self, nameOf, replace);
     const applicant = change.kind === 'admit' && { name: change.name, role: change.role };
     const details = {
@@ -151,7 +158,7 @@ function approvalOf(pending: MemberChange, facts: MemberChanges): MemberChangeDe
   if (replacement !== undefined)
     return {
       condition,
-      ...asOwner(replaceCommandWithIds(replacement, facts.nameOf), hosts, facts),
+      ...asOwner(replacementCommand(replacement, facts), hosts, facts),
     };
   const command = approvalCommand(change);
   if (facts.viewer === 'administrator' && change.kind !== 'harden')

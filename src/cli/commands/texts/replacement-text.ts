@@ -13,6 +13,8 @@ import type {
 } from '../../../mpc/api/replacements.ts';
 import {
   isUnderway,
+  keyStateText,
+  movedCount,
   OWN_LIST,
   preparationCommand,
   replaceCommand,
@@ -56,16 +58,9 @@ function groups(
 const hostList = (peers: readonly string[], nameOf: NameLookup): string =>
   peers.map(nameOf).sort().join(', ');
 
-function stateText({ state, reason, waitingFor }: ReplacementKeyView, nameOf: NameLookup): string {
-  const text = {
-    approval: `waiting for approval on ${hostList(waitingFor, nameOf)}`,
-    offline: `waiting for ${hostList(waitingFor, nameOf)} to be online and ready`,
-    moving: 'in progress',
-    done: 'moved',
-    denied: 'not moved',
-    blocked: 'cannot be moved',
-    retired: 'skipped: retired',
-  }[state];
+function stateText(key: ReplacementKeyView, nameOf: NameLookup): string {
+  const { reason, waitingFor } = key;
+  const text = keyStateText(key, hostList(waitingFor, nameOf));
   return reason === undefined ? text : `${text}: ${visible(replaceIds(reason, nameOf))}`;
 }
 
@@ -138,11 +133,7 @@ export function planText(view: ReplacementView, nameOf: NameLookup): string {
   );
 }
 
-function movedText({ keys }: ReplacementView): string {
-  const inUse = keys.filter(({ state }) => state !== 'retired');
-  const done = inUse.filter(({ state }) => state === 'done');
-  return `moved ${done.length} of ${counted(inUse.length, 'key')}`;
-}
+const movedText = (view: ReplacementView): string => `moved ${movedCount(view)}`;
 
 export function progressText(view: ReplacementView, nameOf: NameLookup): string {
   const waits = view.keys
