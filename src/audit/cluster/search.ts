@@ -18,6 +18,7 @@ import {
   type Report,
   reportOf,
 } from './merge.ts';
+import type { HostRows } from './rows.ts';
 
 export interface HostLog {
   readonly host: string;
@@ -60,6 +61,14 @@ const pageSchema = z.object({
   deletedBefore: z.iso.datetime().optional(),
 });
 
+/** @throws BAD_MESSAGE if the page is malformed or out of order; the host's error. */
+export async function readPage(log: HostLog, query: AuditQuery): Promise<Omit<HostRows, 'host'>> {
+  const { rows, deletedBefore } = pageSchema.safeParse(await log.page(query)).data ?? {};
+  if (!rows?.every(({ seq }, i) => seq < (rows[i + 1]?.seq ?? query.before ?? Infinity)))
+    throw new BzzzError('BAD_MESSAGE', 'the host sent invalid audit log entries');
+  return { rows, deletedBefore };
+}
+
 /** A backward cursor over one log. */
 class Cursor {
   readonly log: HostLog;
@@ -86,11 +95,8 @@ class Cursor {
   }
 
   async #page(query: AuditQuery): Promise<readonly AuditRow[]> {
-    const before = this.#before;
-    const response = await this.log.page({ ...query, before, limit: MAX_PAGE_SIZE });
-    const { rows, deletedBefore } = pageSchema.safeParse(response).data ?? {};
-    if (!rows?.every(({ seq }, i) => seq < (rows[i + 1]?.seq ?? before ?? Infinity)))
-      throw new BzzzError('BAD_MESSAGE', 'the host sent invalid audit log entries');
+    const page = { ...query, before: this.#before, limit: MAX_PAGE_SIZE };
+    const { rows, deletedBefore } = await readPage(this.log, page);
     this.#bytes += JSON.stringify(rows).length;
     if (this.#bytes > LOG_BYTES)
       throw new BzzzError(

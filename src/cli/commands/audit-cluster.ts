@@ -4,16 +4,14 @@
  * @module
  */
 
-import { z } from 'zod';
 import { type ClusterOperation, MERGED_OUTCOMES } from '../../audit/cluster/merge.ts';
-import { type ClusterQuery, type HostLog, searchCluster } from '../../audit/cluster/search.ts';
+import { type ClusterQuery, searchCluster } from '../../audit/cluster/search.ts';
 import { callerText } from '../../base/caller-text.ts';
 import { field } from '../../base/codec.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { quoted } from '../../base/escape.ts';
-import { LIMITS } from '../../base/limits.ts';
-import { type Named, resolveMember } from '../../roster/reference.ts';
-import type { ControlClient } from '../terminal/client.ts';
+import { resolveMember } from '../../roster/reference.ts';
+import { openLogs } from '../terminal/audit-logs.ts';
 import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { parseInteger, parseOptionalTime } from '../terminal/input.ts';
@@ -27,8 +25,6 @@ import {
 } from './audit-notices.ts';
 
 const MAX_LIMIT = 100_000;
-/** The default timeouts of a host's first response, of a page, and of a whole log. */
-const TIMEOUT_MS = { first: 10_000, page: 60_000, log: 600_000 } as const;
 
 const ACTIONS: ReadonlyMap<string, ClusterQuery['action']> = new Map([
   ['key', undefined],
@@ -73,97 +69,10 @@ function queryOf(options: AuditOptions): ClusterQuery {
   };
 }
 
-const member = z.object({ peerId: field.peerId, name: z.string().max(256).catch('') });
-const identity = z.object({
-  host: field.peerId,
-  members: z.array(member).max(LIMITS.rosterMembers),
-});
-
-/** A host whose log is absent from the result, or incomplete. */
-interface Missing {
-  readonly peerId: string | null;
-  readonly name: string;
-  readonly reason: string;
-}
-
-/** A login knows each host's peer ID. With a token, the host names itself. */
-async function identify(
-  client: ControlClient,
-  timeoutMs: number,
-): Promise<z.output<typeof identity>> {
-  const { data } = identity.safeParse(await client.invoke('GET /v1/whoami', { timeoutMs }));
-  if (data !== undefined && data.host === (client.peerId ?? data.host)) return data;
-  throw new BzzzError('BAD_MESSAGE', 'the host sent an invalid description of itself');
-}
-
-function logOf({ timeoutMs }: Context, client: ControlClient, host: string): HostLog {
-  let leftMs = Math.max(timeoutMs ?? 0, TIMEOUT_MS.log);
-  return {
-    host,
-    async page(query) {
-      if (leftMs < 0) throw new BzzzError('TIMEOUT', 'timed out while reading the audit log');
-      const started = performance.now();
-      const page = await client.invoke('GET /v1/audit', {
-        query,
-        timeoutMs: timeoutMs ?? TIMEOUT_MS.page,
-      });
-      leftMs -= performance.now() - started;
-      return page;
-    },
-  };
-}
-
-/** @throws the first host's error if none responds. */
-async function openLogs(context: Context): Promise<{
-  logs: HostLog[];
-  members: readonly Named[];
-  missing: Missing[];
-  failedHosts: number;
-}> {
-  const clients = await context.asUser().clients({ waitForStart: true });
-  const unique = [...new Map(clients.map((one) => [one.peerId ?? one.name, one])).values()];
-  const answers = await Promise.all(
-    unique.map(async (client) => ({
-      client,
-      answer: await identify(client, context.timeoutMs ?? TIMEOUT_MS.first).catch(toBzzzError),
-    })),
-  );
-  const [logs, missing]: [HostLog[], Missing[]] = [[], []];
-  const members = new Map<string, Named>();
-  for (const { client, answer } of answers) {
-    const { name, peerId = null } = client;
-    if (peerId !== null) members.set(peerId, { peerId, name });
-    if (answer instanceof BzzzError) {
-      missing.push({ peerId, name, reason: answer.message });
-      continue;
-    }
-    // Two hosts that claim one peer ID are both read, so that neither can displace the other.
-    logs.push(logOf(context, client, answer.host));
-    for (const one of answer.members) members.set(one.peerId, members.get(one.peerId) ?? one);
-  }
-  if (logs.length === 0) throw answers[0]?.answer;
-  const known = new Set([...logs.map(({ host }) => host), ...missing.map(({ peerId }) => peerId)]);
-  // A token does not name its host, so a failed one explains the members that remain.
-  const unnamed = missing.filter(({ peerId }) => peerId === null);
-  const reason =
-    unnamed.map((one) => `${one.name}: ${one.reason}`).join('; ') ||
-    'this client is not connected to it; use `bzzz login`, or a token for each host';
-  const others = [...members.values()].filter(({ peerId }) => !known.has(peerId));
-  return {
-    logs,
-    members: [...members.values()],
-    // Excludes the other members, because one without a listener can never be read.
-    failedHosts: missing.length,
-    missing: [
-      ...missing.filter(({ peerId }) => peerId !== null || others.length === 0),
-      ...others.map(({ peerId, name }) => ({ peerId, name: name || peerId, reason })),
-    ],
-  };
-}
-
 export async function listCluster(context: Context, options: AuditOptions): Promise<number> {
   const query = queryOf(options);
-  const { logs, members, missing, failedHosts } = await openLogs(context);
+  const clients = await context.asUser().clients({ waitForStart: true });
+  const { logs, members, missing, failedHosts } = await openLogs(clients, context.timeoutMs);
   const { peer } = options;
   const via = peer && (field.peerId.safeParse(peer).data ?? resolveMember(members, peer));
   const { failures, deletedBefore, ...found } = await searchCluster(logs, { ...query, via });

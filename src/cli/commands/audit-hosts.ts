@@ -3,8 +3,8 @@
  * it, so the log of whichever host serves the client would be an arbitrary part of the answer.
  * @module
  */
+import type { MissingLog } from '../../audit/cluster/rows.ts';
 import type { AuditRow } from '../../audit/row.ts';
-import type { AuditPage } from '../../audit/schemas.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { askEach, type HostResponse, warnSkipped } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -15,7 +15,7 @@ export type HostRow = AuditRow & { readonly host?: string };
 /** The hosts that responded, and those that did not. */
 export interface HostAnswers<T> {
   readonly responses: readonly [HostResponse<T>, ...HostResponse<T>[]];
-  readonly missing: readonly { peerId: string | null; name: string; reason: string }[];
+  readonly missing: readonly MissingLog[];
 }
 
 /** Warns about the hosts that fail. @throws the first error, if all do. */
@@ -41,9 +41,3 @@ export const exitCodeFor = (failedHosts: number): number =>
   failedHosts === 0 ? 0 : ERRORS.NO_QUORUM.exit;
 
 export const hostOf = ({ peerId, name }: ControlClient) => ({ peerId: peerId ?? null, name });
-
-/** Merges the hosts' rows by time, and labels each with its host. */
-export const mergeRows = (pages: readonly HostResponse<AuditPage>[]): readonly HostRow[] =>
-  pages
-    .flatMap(({ client, value }) => value.rows.map((row) => ({ ...row, host: client.name })))
-    .sort((a, b) => Date.parse(a.time) - Date.parse(b.time));

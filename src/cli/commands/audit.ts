@@ -6,6 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { loginNameOf } from '../../access/types.ts';
+import { mergeRows } from '../../audit/cluster/rows.ts';
 import {
   actionMeaning,
   callerBehind,
@@ -35,7 +36,7 @@ import {
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { refuseOptions } from '../terminal/option-rules.ts';
 import { fields, table, visible } from '../terminal/text.ts';
-import { askHosts, exitCodeFor, type HostRow, hostOf, mergeRows } from './audit-hosts.ts';
+import { askHosts, exitCodeFor, type HostRow, hostOf } from './audit-hosts.ts';
 import {
   type AuditOptions,
   auditNotices,
@@ -74,7 +75,7 @@ async function list(context: Context, options: AuditOptions): Promise<number> {
       time === undefined ? [] : visible(deletedEntries(time, isMerged ? client.name : undefined)),
     );
   const rowsIn = (pages: readonly HostResponse<AuditPage>[]): readonly HostRow[] =>
-    isMerged ? mergeRows(pages) : pages.flatMap(({ value }) => value.rows);
+    isMerged ? mergeRows(pages.map(({ client, value }) => ({ ...value, host: client.name }))) : pages.flatMap(({ value }) => value.rows);
   const { responses, missing } = await askHosts(context, clients, (one) => page(one));
   const [{ client, value: first }] = responses;
   const limit = Number(query.limit ?? DEFAULT_LIMIT);

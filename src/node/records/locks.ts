@@ -15,6 +15,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause, Wakeup } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { AddressServices, WriteRequest } from '../../schemas/services.ts';
+import { LOCK_TYPE } from '../../ucxl/lock-type.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 import { requireTtl } from '../../ucxl/versions/history-limits.ts';
 import { rowKeys } from '../../ucxl/versions/store/rows.ts';
@@ -43,7 +44,6 @@ export interface Lease {
   readonly waitedMs: number;
 }
 
-const LOCK_TYPE = 'application/vnd.bzzz.lock+json';
 const MAX_CONTENT_BYTES = 1_024;
 /** The content of a held lock. Renewals repeat it, so they share one pin. */
 const holderSchema = wireObject({ ownerHash: z.string(), token: z.int() });
