@@ -97,6 +97,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/old-releases',
   'cluster/page',
   'cluster/page-outages',
+  'cluster/page-records',
   'cluster/pages',
   'cluster/path-users',
   'cluster/private-import',

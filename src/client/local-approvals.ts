@@ -5,7 +5,7 @@
 
 /**
  * The name of a `meta` element that only `bzzz ui` adds to the page. Its content is `login` if a
- * user is logged in, and otherwise `host`.
+ * user is logged in, `tokens` with a token file, and otherwise `host`.
  */
 export const SERVER_META = 'bzzz-ui';
 

@@ -20,10 +20,12 @@ import { KeyView } from './key-view.tsx';
 import { Keys } from './keys.tsx';
 import { headline, type Label, nameLookup, signedInText, type Tone, title } from './labels.ts';
 import { Badge, Card, Title } from './layout.tsx';
+import { LocksView } from './locks.tsx';
 import { MemberChanges } from './member-changes.tsx';
 import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller.ts';
 import { may, mayOpen } from './permissions.ts';
 import { ReplacementCard } from './replacement.tsx';
+import { ResolveView } from './resolve.tsx';
 import { href, parseRoute, type Route } from './route.ts';
 import { SignatureList, ThisHost, Warnings } from './state.tsx';
 import { Text } from './text.tsx';
@@ -44,6 +46,8 @@ const NAVIGATION = {
   certificates: 'Certificates',
   hosts: 'Hosts',
   files: 'Files',
+  locks: 'Locks',
+  resolve: 'Resolve',
   audit: 'Audit log',
   users: 'Users',
   tokens: 'Tokens',
@@ -287,6 +291,10 @@ function View(props: {
       );
     case 'files':
       return <FilesView {...route} />;
+    case 'locks':
+      return <LocksView {...route} />;
+    case 'resolve':
+      return <ResolveView {...route} />;
     case 'audit':
       return <AuditView {...route} />;
     case 'users':

@@ -1,12 +1,13 @@
 /**
  * The audit log in the web UI: the view with filters and paging, and the excerpts in the views of
- * a key and a host. Reading the log needs the scope `operate`.
+ * a key and a host.
  * @module
  */
 
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { loginNameOf } from '../access/types.ts';
+import type { MergedRow } from '../audit/cluster/rows.ts';
 import {
   actionMeaning,
   callerBehind,
@@ -15,45 +16,27 @@ import {
   explainedDetails,
 } from '../audit/labels.ts';
 import { callerText } from '../base/caller-text.ts';
-import type { Connector, Routes } from '../client/types.ts';
+import { joinNames } from '../base/counted.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
+import { type AuditEvents, type AuditFilter, PERIODS, useAuditEvents } from './audit-query.tsx';
 import { Caller } from './caller.tsx';
-import { HostLink, Loaded, missingScope, useCluster, useQuery } from './cluster.tsx';
-import { isLimited, type Overview, withNames } from './labels.ts';
+import { Age, Hidden, HostLink, Loaded, ON_DEMAND, useCluster, ViewLink } from './cluster.tsx';
+import { byName, type Overview, withNames } from './labels.ts';
 import { Badge, Card, Properties, Time, Title } from './layout.tsx';
+import { isHidden } from './query.ts';
 import { href, type Route } from './route.ts';
 import { SignatureList } from './state.tsx';
-import { Text } from './text.tsx';
-
-type Filter = Routes['GET /v1/audit']['query'];
-type Page = Routes['GET /v1/audit']['result'];
-type Row = Page['rows'][number];
+import { Text, TextWithCode } from './text.tsx';
 
 const PAGE_SIZE = 50;
-const EXCERPT = { rows: 8, days: 30 } as const;
-const DAY_MS = 86_400_000;
-
-/** The daemon audits each refused call, so the page does not repeat one. */
-const refusals = new WeakMap<Connector, unknown>();
-
-/** Returns matching rows, newest first. */
-async function fetchRows(connector: Connector, query: Filter): Promise<Page> {
-  if (refusals.has(connector)) throw refusals.get(connector);
-  try {
-    const page = await connector.call('GET /v1/audit', { query });
-    return { ...page, rows: page.rows.toReversed() };
-  } catch (thrown) {
-    if (missingScope(thrown) !== undefined) refusals.set(connector, thrown);
-    throw thrown;
-  }
-}
+const EXCERPT_SIZE = 8;
 
 const TEXT_FILTERS = [
   { name: 'action', label: 'Action', placeholder: 'key.sign' },
   { name: 'user', label: 'User', placeholder: 'alice' },
   { name: 'actor', label: 'Actor', placeholder: 'token alice' },
   { name: 'key', label: 'Key', placeholder: 'Name or ID' },
-  { name: 'peer', label: 'Host', placeholder: 'Name or peer ID' },
+  { name: 'peer', label: 'About host', placeholder: 'Name or peer ID' },
 ] as const;
 
 const OUTCOMES = {
@@ -62,48 +45,29 @@ const OUTCOMES = {
   failed: { tone: 'bad', text: 'Failed' },
 } as const;
 
-/** Converts a route's parameters. `from` and `to` are dates in the local time zone, inclusive. */
-function filterOf({ from, to, ...others }: Route['query']): Filter {
-  const timeOf = (date: string, time: string): string => {
-    const ms = Date.parse(`${date}T${time}`);
-    if (Number.isNaN(ms)) throw new Error(`invalid date ${date}`);
-    return new Date(ms).toISOString();
-  };
-  return {
-    ...others,
-    ...(from && { since: timeOf(from, '00:00') }),
-    ...(to && { until: timeOf(to, '24:00') }),
-    // The extra row shows whether there is another page.
-    limit: String(PAGE_SIZE + 1),
-  };
-}
-
 export function AuditView({ query }: Route): JSX.Element {
-  const { connector, overview, nameOf } = useCluster();
-  const url = href('audit', '', query);
-  const page = useQuery(url, async () => fetchRows(connector, filterOf(query)));
+  const { may } = useCluster();
+  // Any other search may read whole logs, so it is repeated only on request.
+  const isCheap = query.period === '1h' || Object.keys(query).every((name) => name === 'host');
+  const events = useAuditEvents(query, PAGE_SIZE, isCheap ? undefined : ON_DEMAND);
   const pageAt = (before: string): string => href('audit', '', { ...query, before });
   return (
     <>
       <Title text="Audit log">
         <p class="soft">
-          This log covers only {nameOf(overview.self)}, because each host keeps its own. For the
-          signatures and decryptions of all hosts, run{' '}
-          <code class="selectable">bzzz audit --cluster</code>.
+          Each host records what happened on it, so a signature has entries on several hosts. The
+          action <code>key.sign</code> selects the requests.
         </p>
       </Title>
-      {missingScope(page.error) === undefined && <Filters query={query} />}
+      {may('audit') && !isHidden(events.error) && <Filters query={query} reload={events.reload} />}
       <Card title="Events">
-        <Loaded query={page}>
-          {({ rows, deletedBefore }) => (
+        <Loaded query={events}>
+          {(found) => (
             <>
-              <Deleted before={deletedBefore} />
-              <Events rows={rows.slice(0, PAGE_SIZE)} none="No events match the filters." />
+              <Events of={found} none="match the filters" />
               <p class="pager">
                 {query.before && <a href={pageAt('')}>Newest events</a>}
-                {rows.length > PAGE_SIZE && (
-                  <a href={pageAt(String(rows[PAGE_SIZE - 1]?.seq))}>Older events</a>
-                )}
+                {found.older && <a href={pageAt(found.older)}>Older events</a>}
               </p>
             </>
           )}
@@ -114,7 +78,10 @@ export function AuditView({ query }: Route): JSX.Element {
 }
 
 /** The fields are uncontrolled, so that an update of the overview does not undo typing. */
-function Filters({ query }: Pick<Route, 'query'>): JSX.Element {
+function Filters(props: { readonly query: AuditFilter; readonly reload: () => void }): JSX.Element {
+  const { query, reload } = props;
+  const { overview, nameOf } = useCluster();
+  const hosts = overview.hosts.map(({ peerId }) => [peerId, nameOf(peerId)] as const);
   const form = useRef<HTMLFormElement>(null);
   useLayoutEffect(() => {
     for (const field of form.current?.querySelectorAll<HTMLInputElement>('[name]') ?? []) {
@@ -125,7 +92,9 @@ function Filters({ query }: Pick<Route, 'query'>): JSX.Element {
     event.preventDefault();
     const fields = [...new FormData(event.currentTarget as HTMLFormElement)];
     const values = fields.map(([name, value]) => [name, String(value).trim()]);
-    location.hash = href('audit', '', Object.fromEntries(values));
+    const url = href('audit', '', Object.fromEntries(values));
+    if (url === location.hash) reload();
+    else location.hash = url;
   };
   return (
     <form class="filters" aria-label="Filters" ref={form} onSubmit={submit}>
@@ -135,24 +104,26 @@ function Filters({ query }: Pick<Route, 'query'>): JSX.Element {
           <input name={name} placeholder={placeholder} autocapitalize="off" spellcheck={false} />
         </label>
       ))}
-      <label>
+      <Choice name="host" label="Recorded by" all="All hosts" of={hosts} />
+      <Choice
+        name="outcome"
+        label="Outcome"
+        all="Any"
+        of={Object.entries(OUTCOMES).map(([value, { text }]) => [value, text])}
+      />
+      <Choice
+        name="period"
+        label="Period"
+        all="Any time"
+        of={[...PERIODS].map(([value, { text }]) => [value, text])}
+      />
+      <label class="time">
         From
-        <input name="from" type="date" />
+        <input name="from" type="datetime-local" />
       </label>
-      <label>
-        To
-        <input name="to" type="date" />
-      </label>
-      <label>
-        Outcome
-        <select name="outcome">
-          <option value="">Any</option>
-          {Object.entries(OUTCOMES).map(([value, { text }]) => (
-            <option key={value} value={value}>
-              {text}
-            </option>
-          ))}
-        </select>
+      <label class="time">
+        Until
+        <input name="to" type="datetime-local" />
       </label>
       <div>
         <button type="submit" class="main">
@@ -164,89 +135,161 @@ function Filters({ query }: Pick<Route, 'query'>): JSX.Element {
   );
 }
 
-/**
- * The latest events of a key or host. For a token that cannot read the audit log, it shows the
- * given signatures from the overview instead.
- */
-export function RecentEvents(props: {
+function Choice(props: {
+  readonly name: string;
+  readonly label: string;
+  /** The text of the choice that does not filter. */
+  readonly all: string;
+  readonly of: readonly (readonly [value: string, text: string])[];
+}): JSX.Element {
+  return (
+    <label>
+      {props.label}
+      <select name={props.name}>
+        <option value="">{props.all}</option>
+        {props.of.map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+interface RecentProps {
   readonly title: string;
+  /** An empty filter selects the log of the overview's host. */
   readonly filter: { readonly key: string } | { readonly peer: string } | Record<string, never>;
   readonly signatures: Overview['signatures'];
-}): JSX.Element | null {
-  const { connector, overview, nameOf } = useCluster();
-  const url = href('audit', '', props.filter);
-  const since = new Date(Date.parse(overview.at) - EXCERPT.days * DAY_MS).toISOString();
-  const query = { ...props.filter, since, limit: String(EXCERPT.rows) };
-  // Searching the log is expensive, so only a new signature repeats it.
-  const events = useQuery(url, () => fetchRows(connector, query), props.signatures[0]?.time);
-  if (missingScope(events.error) !== undefined) {
-    if (isLimited(overview.user)) return null;
-    return (
-      <Card title={props.title}>
-        <SignatureList signatures={props.signatures} />
-        <p class="soft">
-          Only this host's latest signatures are searched. To see all events,{' '}
-          {overview.user
-            ? 'ask for the audit permission'
-            : 'use an API token with the operate scope'}
-          .
-        </p>
-      </Card>
-    );
-  }
+}
+
+/**
+ * The latest events of a key or host. A caller who cannot read the audit log gets the given
+ * signatures from the overview instead.
+ */
+export function RecentEvents(props: RecentProps): JSX.Element {
+  const { overview, nameOf, may } = useCluster();
+  if (may('audit')) return <Excerpt {...props} />;
   return (
-    <Card title={props.title} action={<a href={url}>Show in audit log</a>}>
-      <p class="soft">Only the events that {nameOf(overview.self)} recorded.</p>
+    <Card title={props.title}>
+      {may('read') ? (
+        <>
+          <SignatureList signatures={props.signatures} />
+          <p class="soft">
+            Only the latest signatures of {nameOf(overview.self)} are searched. To see all events,{' '}
+            {overview.user
+              ? 'ask for the audit permission'
+              : 'use an API token with the operate scope'}
+            .
+          </p>
+        </>
+      ) : (
+        <Hidden what="the audit log" />
+      )}
+    </Card>
+  );
+}
+
+function Excerpt({ title, filter: given, signatures }: RecentProps): JSX.Element {
+  const { overview } = useCluster();
+  const filter = Object.keys(given).length === 0 ? { host: overview.self } : given;
+  // Searching the log is expensive, so only a new signature repeats it.
+  const revision = signatures[0]?.time ?? ON_DEMAND;
+  const events = useAuditEvents({ ...filter, period: '30d' }, EXCERPT_SIZE, revision);
+  return (
+    <Card title={title} action={<a href={href('audit', '', filter)}>Show in audit log</a>}>
       <Loaded query={events}>
-        {({ rows, deletedBefore }) => (
-          <>
-            {rows.length < EXCERPT.rows && <Deleted before={deletedBefore} />}
-            <Events rows={rows} none={`No events in the last ${EXCERPT.days} days.`} />
-          </>
-        )}
+        {(found) => <Events of={found} none="are from the last 30 days" />}
       </Loaded>
     </Card>
   );
 }
 
-function Deleted({ before }: { readonly before: string | undefined }): JSX.Element | null {
-  if (before === undefined) return null;
+/** Says which parts of the cluster's log the events lack. */
+function Gaps({ of: { logs, missing } }: { readonly of: AuditEvents }): JSX.Element {
+  const { nameOf } = useCluster();
   return (
-    <p class="notice">
-      Events before <Time of={before} /> were dropped or archived, so some may be missing.
-    </p>
+    <>
+      {[...Map.groupBy(missing, ({ reason }) => reason)].map(([reason, hosts]) => {
+        const names = hosts.map(({ peerId, name }) => (peerId === null ? name : nameOf(peerId)));
+        const kept = logs.filter(({ host }) => hosts.some(({ peerId }) => peerId === host));
+        return (
+          <div key={reason} class="notice">
+            <p>
+              <span class="name">
+                <Text
+                  of={`Cannot read the audit log of ${joinNames(names.sort(byName.compare))}:`}
+                />
+              </span>{' '}
+              <TextWithCode of={withNames(reason, nameOf)} />
+            </p>
+            {kept.map(({ host, at }) => (
+              <p key={host} class="soft">
+                The events of {nameOf(host)} were last read <Age at={at} />.
+              </p>
+            ))}
+          </div>
+        );
+      })}
+      {logs.map(
+        ({ host, deletedBefore }) =>
+          deletedBefore !== undefined && (
+            <p key={host} class="notice">
+              The events of {nameOf(host)} before <Time of={deletedBefore} /> were dropped or
+              archived, so some may be missing.
+            </p>
+          ),
+      )}
+    </>
   );
 }
 
-function Events(props: { readonly rows: readonly Row[]; readonly none: string }): JSX.Element {
-  if (props.rows.length === 0) return <p class="empty">{props.none}</p>;
+/** @param props.none ends the sentence "No events of HOSTS". */
+function Events(props: { readonly of: AuditEvents; readonly none: string }): JSX.Element {
+  const { nameOf } = useCluster();
+  const { rows, logs } = props.of;
+  const hosts = joinNames(logs.map(({ host }) => nameOf(host)).sort(byName.compare));
   return (
-    <table class="events">
-      <thead>
-        <tr>
-          {['Time', 'Action', 'Actor', 'Subject', 'Outcome'].map((name) => (
-            <th key={name} scope="col">
-              {name}
-            </th>
-          ))}
-        </tr>
-      </thead>
-      {props.rows.map((row) => (
-        <EventRows key={row.seq} row={row} />
-      ))}
-    </table>
+    <>
+      <Gaps of={props.of} />
+      {rows.length === 0 && logs.length > 0 && (
+        <p class="empty">
+          No events of {hosts} {props.none}.
+        </p>
+      )}
+      {rows.length > 0 && (
+        <>
+          <p class="soft">Searched the events of {hosts}.</p>
+          <table class="events">
+            <thead>
+              <tr>
+                {['Time', 'Action', 'Actor', 'Subject', 'Outcome'].map((name) => (
+                  <th key={name} scope="col">
+                    {name}
+                  </th>
+                ))}
+              </tr>
+            </thead>
+            {rows.map((row) => (
+              <EventRows key={`${row.host} ${row.seq}`} row={row} />
+            ))}
+          </table>
+        </>
+      )}
+    </>
   );
 }
 
 const PEER_ID = /^12D3KooW\w{44}$/;
 
 /** An event's row, and a second row with its details once the user has expanded it. */
-function EventRows({ row }: { readonly row: Row }): JSX.Element {
-  const { overview, nameOf } = useCluster();
+function EventRows({ row }: { readonly row: MergedRow }): JSX.Element {
+  const { nameOf } = useCluster();
   const [isOpen, setOpen] = useState(false);
-  const { seq, time, action, key, peer, address, outcome, details = {} } = row;
-  const actor = row.actor === 'self' ? overview.self : row.actor;
-  const path = address && (pathOfAddress(address) ?? address);
+  const { host, seq, time, action, key, peer, address, outcome, details = {} } = row;
+  const actor = row.actor === 'self' ? host : row.actor;
+  const path = address && pathOfAddress(address);
   const behind = callerBehind(row);
   const note =
     changedUsersText(row) || details.reason || details.message || details.what || details.name;
@@ -260,6 +303,9 @@ function EventRows({ row }: { readonly row: Row }): JSX.Element {
       <tr>
         <td class="soft">
           <Time of={time} />
+          <p>
+            recorded by <HostLink peerId={host} />
+          </p>
         </td>
         <td>
           <button
@@ -286,15 +332,15 @@ function EventRows({ row }: { readonly row: Row }): JSX.Element {
         </td>
         <td class="subject">
           {key && (
-            <a href={href('keys', key)}>
+            <ViewLink view="keys" id={key}>
               <Text of={key} />
-            </a>
+            </ViewLink>
           )}
           {peer && <HostLink peerId={peer} />}
-          {path && (
-            <a href={href('files', path)}>
-              <Text of={path} />
-            </a>
+          {address && (
+            <ViewLink view={path ? 'files' : 'resolve'} id={path || address}>
+              <Text of={path || address} />
+            </ViewLink>
           )}
           {note && (
             <p class="soft line">

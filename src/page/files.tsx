@@ -6,15 +6,21 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
+import { BzzzError } from '../base/errors.ts';
+import { pinnedAddress } from '../base/pinned-address.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { fromHex } from '../client/hex.ts';
 import type { Connector, Routes } from '../client/types.ts';
 import { ENCRYPTED_TYPE } from '../ucxl/encrypted/type.ts';
 import { addressOfPath, isPlainPath, pathOfAddress, patternOfPrefix } from '../ucxl/file-paths.ts';
-import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
+import { LOCK_TYPE } from '../ucxl/lock-type.ts';
+import { Writer } from './caller.tsx';
+import { Hidden, Loaded, useCluster, useQuery, ViewLink } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { byName } from './labels.ts';
 import { Badge, Card, Tabs, Time, Title } from './layout.tsx';
+import { isAnswer } from './query.ts';
+import { Resolved } from './resolve.tsx';
 import { href, type Route, withoutSelector } from './route.ts';
 import { Text, TextBlock } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
@@ -92,9 +98,12 @@ async function list(
 
 function Directory(route: Route): JSX.Element {
   const { id, query } = route;
-  const { connector } = useCluster();
+  const { connector, may, mayOpen } = useCluster();
+  const seesAll = may('read') || (id !== '' && mayOpen('files', id));
   const [pages, setPages] = useState(LIST_PAGES);
-  const listing = useQuery(href('files', id, query), () => list(connector, route, pages), pages);
+  // A longer listing is too expensive to repeat with every overview.
+  const revision = pages > LIST_PAGES ? pages : undefined;
+  const listing = useQuery(href('files', id, query), () => list(connector, route, pages), revision);
   const { shown, button } = useTruncatedList(listing.value?.entries ?? [], 200);
   const tabs = [
     ['', 'Current'],
@@ -112,9 +121,15 @@ function Directory(route: Route): JSX.Element {
         {({ partial, next }) => (
           <>
             {partial && <p class="notice">Some hosts did not respond, so files may be missing.</p>}
-            {shown.length === 0 && next === null && (
+            {shown.length === 0 && next === null && seesAll && !partial && (
               <p class="empty">
-                No files here. To store a file, run <code>bzzz put PATH --file FILE</code>
+                {query.show === 'addresses' ? (
+                  'All files have a path.'
+                ) : (
+                  <>
+                    No files here. To store a file, run <code>bzzz put PATH --file FILE</code>
+                  </>
+                )}
               </p>
             )}
             <ul>
@@ -138,6 +153,7 @@ function Directory(route: Route): JSX.Element {
               })}
             </ul>
             {button}
+            {!seesAll && <Hidden what="the files that you cannot read" />}
             {next !== null && (
               <p class="pager">
                 <span class="soft">This list is incomplete.</span>
@@ -154,7 +170,8 @@ function Directory(route: Route): JSX.Element {
 }
 
 interface Preview {
-  readonly version: Version;
+  /** Undefined if the file has no single latest version. */
+  readonly version?: Version;
   readonly text?: string;
   /** Why there is no text. */
   readonly note?: string;
@@ -163,12 +180,12 @@ interface Preview {
 /** Fetches a version's text. Its media type is the author's claim, so nothing is rendered by it. */
 async function preview(connector: Connector, address: string, version: Version): Promise<Preview> {
   const { deleted, dropped, type, size, pin } = version;
-  if (deleted) return { version, note: 'The file was deleted in this version.' };
+  if (deleted || pin === null) return { version, note: 'The file was deleted in this version.' };
   if (dropped) return { version, note: 'The content of this version is no longer stored.' };
   if (type === ENCRYPTED_TYPE) return { version, note: 'This version is encrypted.' };
   if (size === 0) return { version, note: 'This version is empty.' };
   if (size > PREVIEW_BYTES) return { version, note: 'This version is too large to show.' };
-  const query = { address: address.replace(/^ucxl:\/\/[^/]*/, (names) => `${names}/*=${pin}`) };
+  const query = { address: pinnedAddress(address, pin) };
   const { bytes } = await connector.call('GET /v1/records/get', { query });
   const text = new TextDecoder().decode(fromHex(bytes));
   const isText = !text.includes('\0') && new TextEncoder().encode(text).length <= size;
@@ -191,14 +208,14 @@ function File({ id, query }: Route): JSX.Element {
       query: { address: address(), limit: String(limit), ...(below && { before: below }) },
     });
   const history = useQuery(before, () => versions(HISTORY_PAGE_SIZE, before));
-  const content = useQuery(`${wanted} ${pin}`, async () => {
+  const content = useQuery(`${wanted} ${pin}`, async (): Promise<Preview> => {
     const [found] = await versions(1, wanted ? String(Number(wanted) + 1) : '');
     const version = pin ? found?.siblings.find((one) => one.pin === pin) : found;
     if (version === undefined || (wanted && String(version.version) !== wanted)) {
-      throw new Error(wanted ? `version ${wanted} not found` : 'file not found');
+      throw new BzzzError('NOT_FOUND', wanted ? `version ${wanted} not found` : 'file not found');
     }
     if (!wanted && (await hasConflicts(connector, address()))) {
-      throw new Error('this file has conflicting versions; choose one in the history');
+      return { note: 'This file has conflicting versions. Choose one in the history.' };
     }
     return preview(connector, address(), version);
   });
@@ -206,16 +223,32 @@ function File({ id, query }: Route): JSX.Element {
   const path = isPlainPath(id) && !id.startsWith('-') ? id : `./${id}`;
   const argument = isAddress(id) ? withoutSelector(id) : path;
   const oldest = history.value?.[0]?.version ?? 1;
+  // A built-in record, such as a signature, has an address but no history.
+  if (isAddress(id) && isAnswer(history.error)) return <Resolved address={id} />;
+  const links = shown && (
+    <span class="links">
+      {shown.type === LOCK_TYPE && (
+        <ViewLink view="locks" id={argument}>
+          Show holder
+        </ViewLink>
+      )}
+      {!shown.deleted && !pin && (
+        <ViewLink view="resolve" id={address().replace(/^ucxl:\/\/[^/]*/, `$&/*~${shown.version}`)}>
+          Resolve
+        </ViewLink>
+      )}
+    </span>
+  );
   return (
     <div class="columns file-view">
-      <Card title={shown ? `Version ${shown.version}` : 'Content'}>
+      <Card title={shown ? `Version ${shown.version}` : 'Content'} action={links}>
         <Loaded query={content}>
           {({ version, text, note }) => (
             <>
               {text === undefined ? <p class="empty">{note}</p> : <TextBlock of={text} />}
-              {!version.deleted && !version.dropped && (
+              {version && !version.deleted && !version.dropped && (
                 <Command
-                  text={`bzzz get ${pin || `${shellQuote(argument)} --at ${version.version}`}`}
+                  text={`bzzz get ${pin ? shellQuote(pinnedAddress(address(), pin)) : `${shellQuote(argument)} --at ${version.version}`}`}
                   label="download command"
                 />
               )}
@@ -246,8 +279,7 @@ function File({ id, query }: Route): JSX.Element {
                         <small>{one.deleted ? 'Deleted' : counted(one.size, 'byte')}</small>
                       </div>
                       <p class="soft">
-                        <Time of={one.time} /> · {one.by && <Text of={`${one.by} via `} />}
-                        <HostLink peerId={one.author} />
+                        <Time of={one.time} /> · <Writer by={one.by} host={one.author} />
                       </p>
                     </li>
                   );

@@ -4,6 +4,7 @@
  */
 import { permissionsOf } from '../access/permissions.ts';
 import type { Routes } from '../client/types.ts';
+import { pathOfAddress } from '../ucxl/file-paths.ts';
 
 type Overview = Routes['GET /v1/overview']['result'];
 type User = NonNullable<Routes['GET /v1/whoami']['result']['user']>;
@@ -12,10 +13,12 @@ type User = NonNullable<Routes['GET /v1/whoami']['result']['user']>;
  * - `read`: everything that the scope `read` covers, such as all keys, warnings and sessions.
  * - `keys`: at least some keys, with their certificates.
  * - `files`: at least some files.
+ * - `records`: at least some files, or the signatures of some keys.
  * - `audit`, `users`, `tokens`: the audit log, the access list and the API tokens.
  * - `replace`: approving or denying a host replacement.
  */
-export type Ability = 'read' | 'keys' | 'files' | 'audit' | 'users' | 'tokens' | 'replace';
+export type Ability =
+  'read' | 'keys' | 'files' | 'records' | 'audit' | 'users' | 'tokens' | 'replace';
 
 type Viewer = Pick<Overview, 'caller' | 'keys'> & { readonly user: User | null };
 
@@ -27,6 +30,7 @@ function userMay(user: User, ability: Ability): boolean {
   if (user.may.includes('read')) return true;
   if (ability === 'read') return false;
   const scopes = permissionsOf(user).map(({ scope }) => scope);
+  if (ability === 'records') return scopes.includes('sign') || userMay(user, 'files');
   if (ability === 'files') return scopes.some((one) => ['read', 'write', 'unseal'].includes(one));
   const keyScopes = ['sign', 'decrypt', 'approve', 'revoke', 'keys'];
   return user.allow.length > 0 || scopes.some((one) => keyScopes.includes(one));
@@ -35,7 +39,7 @@ function userMay(user: User, ability: Ability): boolean {
 export function may({ user, caller }: Omit<Viewer, 'keys'>, ability: Ability): boolean {
   if (user !== null) return userMay(user, ability);
   // Any other caller needed `read` to get the overview.
-  if (ability === 'read' || ability === 'keys' || ability === 'files') return true;
+  if (['read', 'keys', 'files', 'records'].includes(ability)) return true;
   if (ability === 'tokens') return caller?.isOwner === true;
   if (!caller?.name.startsWith('token ')) return ability !== 'replace' || caller?.isOwner === true;
   // A daemon of release 0.7 does not report a token's scopes, so its answer has to tell.
@@ -46,6 +50,8 @@ const VIEWS: ReadonlyMap<string, Ability> = new Map([
   ['keys', 'keys'],
   ['certificates', 'keys'],
   ['files', 'files'],
+  ['locks', 'files'],
+  ['resolve', 'records'],
   ['audit', 'audit'],
   ['users', 'users'],
   ['tokens', 'tokens'],
@@ -68,6 +74,7 @@ export function mayOpen(viewer: Viewer, view: string, id = ''): boolean {
   if (!may(viewer, ability)) return false;
   const { user, keys } = viewer;
   if (id === '' || user === null || may(viewer, 'read')) return true;
+  if (ability === 'records') return mayOpen(viewer, 'files', pathOfAddress(id) ?? id);
   if (ability === 'files') return user.may.includes('write') || coversFile(user, id);
   return keys.rows.some(({ keyId, name }) => keyId === id || name === id);
 }

@@ -3,7 +3,7 @@
  * failure, and remembers when the result was received.
  * @module
  */
-import { BzzzError } from '../base/errors.ts';
+import { BzzzError, type ErrorCode } from '../base/errors.ts';
 
 /** The state of a query. All fields are undefined while it loads for the first time. */
 export interface QueryState<T> {
@@ -24,9 +24,21 @@ const PAUSE_FACTOR = 3;
 export const isHidden = (error: unknown): boolean =>
   error instanceof BzzzError && error.code === 'UNAUTHORISED';
 
+/** The browser's errors have no HTTP status (client/browser/plain-errors.ts). */
+const ANSWERS: readonly ErrorCode[] = [
+  'BAD_REQUEST',
+  'BAD_USAGE',
+  'GONE',
+  'INVALID_ADDRESS',
+  'NOT_FOUND',
+  'NOT_SUPPORTED',
+  'TEMPORAL_OUT_OF_RANGE',
+  'UNAUTHORISED',
+];
+
 /** Whether an error is the daemon's answer, such as "not found", and not the lack of an answer. */
 export const isAnswer = (error: unknown): boolean =>
-  error instanceof BzzzError && [400, 403, 404, 410].includes(error.http);
+  error instanceof BzzzError && ANSWERS.includes(error.code);
 
 export class QueryRunner<T> {
   state: QueryState<T> = {};

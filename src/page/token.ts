@@ -48,6 +48,9 @@ export const isLocalServer = (): boolean => serverKind() !== undefined;
 /** Whether `bzzz ui` serves this page for a user who is logged in. */
 export const isLocalLogin = (): boolean => serverKind() === 'login';
 
+/** Whether the page's server can read the audit logs of several hosts. */
+export const readsAllLogs = (): boolean => isLocalLogin() || serverKind() === 'tokens';
+
 export const storedBearer = (): string => bearerOf(parseToken(sessionStorage.getItem(KEY) ?? ''));
 
 /** Deletes the stored token. */

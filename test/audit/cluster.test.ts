@@ -1,5 +1,6 @@
 /** Merges the audit logs of several hosts, some of which lie or fail. */
 import { expect, it } from 'vitest';
+import { newestRows, parsePosition } from '../../src/audit/cluster/rows.ts';
 import { type ClusterQuery, type HostLog, searchCluster } from '../../src/audit/cluster/search.ts';
 import type { AuditEvent, AuditRow } from '../../src/audit/row.ts';
 import { operationsText } from '../../src/cli/commands/audit-cluster.ts';
@@ -223,4 +224,29 @@ it.each<[Partial<ClusterQuery>, string[]]>([
   const logs = [{ host: 'attic', page }, logOf('cellar', [signed('1')])];
   const { deletedBefore } = await searchCluster(logs, { limit: 50, ...query });
   expect([...deletedBefore]).toEqual(hosts.map((host) => [host, timeAt(10)]));
+});
+
+it('pages through merged logs without gaps or repeats, even if a clock was set back', () => {
+  const seconds = { a: [1, 2, 9, 9, 3, 4, 10], b: [5, 6, 7], c: [], d: [0, 9] };
+  const logs = Object.entries(seconds).map(([host, times]) => ({
+    host,
+    rows: times.map((at, i) => ({ ...asked(''), seq: i + 1, prev: '', time: timeAt(at) })),
+  }));
+  const all = logs.flatMap(({ host, rows }) => rows.map(({ seq }) => `${host}${seq}`));
+  for (const size of [1, 2, 3, 5, 12]) {
+    const seen: string[] = [];
+    for (let position: string | undefined = ''; position !== undefined;) {
+      const before = parsePosition(position);
+      const pages = logs.map(({ host, rows }) => ({
+        host,
+        rows: rows.filter(({ seq }) => seq < (before.get(host) ?? Infinity)).slice(-size - 1),
+      }));
+      const { rows, older } = newestRows(pages, size, position);
+      expect(rows).toHaveLength(Math.min(size, all.length - seen.length));
+      seen.push(...rows.map(({ host, seq }) => `${host}${seq}`));
+      position = older;
+    }
+    expect(seen.toSorted()).toEqual(all);
+  }
+  expect(() => parsePosition('a:1,b')).toThrow('invalid page');
 });

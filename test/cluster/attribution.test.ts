@@ -199,6 +199,8 @@ it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', as
     'Certificates',
     'Hosts',
     'Files',
+    'Locks',
+    'Resolve',
   ]);
   await inspectView('limited-user', ada);
   await follow(ada, 'guarded');

@@ -67,7 +67,7 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
 
     it.each([
       ['auditor', ['Overview', 'Hosts', 'Audit log']],
-      ['reader', ['Overview', 'Hosts', 'Files']],
+      ['reader', ['Overview', 'Hosts', 'Files', 'Locks', 'Resolve']],
     ])('links only to the views that the %s may open', async (name, views) => {
       const page = await asUser(name);
       const links = page.getByRole('navigation', { name: 'Main' }).getByRole('link');

@@ -75,7 +75,9 @@ async function list(context: Context, options: AuditOptions): Promise<number> {
       time === undefined ? [] : visible(deletedEntries(time, isMerged ? client.name : undefined)),
     );
   const rowsIn = (pages: readonly HostResponse<AuditPage>[]): readonly HostRow[] =>
-    isMerged ? mergeRows(pages.map(({ client, value }) => ({ ...value, host: client.name }))) : pages.flatMap(({ value }) => value.rows);
+    isMerged
+      ? mergeRows(pages.map(({ client, value }) => ({ ...value, host: client.name })))
+      : pages.flatMap(({ value }) => value.rows);
   const { responses, missing } = await askHosts(context, clients, (one) => page(one));
   const [{ client, value: first }] = responses;
   const limit = Number(query.limit ?? DEFAULT_LIMIT);

@@ -59,10 +59,9 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   await (await context.client({ waitForStart: true })).invoke('GET /livez');
   const upstream = await upstreamOf(context);
   let deleteRedirect: (() => void) | undefined;
-  const server = await serveUi(upstream, portOf(port), {
-    used: () => deleteRedirect?.(),
-    reused: () => context.io.err.write(REUSED),
-  });
+  const listener = { used: () => deleteRedirect?.(), reused: () => context.io.err.write(REUSED) };
+  const logHosts = typeof upstream === 'function' ? undefined : () => allHosts(context);
+  const server = await serveUi(upstream, portOf(port), listener, logHosts);
   context.result(
     { url: server.url },
     ({ url }) => `${url}\n`,

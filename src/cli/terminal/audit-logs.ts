@@ -51,7 +51,10 @@ function logOf(client: ControlClient, host: string, timeoutMs: number | undefine
 }
 
 /** @throws the first host's error if none responds. */
-export async function openLogs(clients: readonly ControlClient[], timeoutMs?: number): Promise<{
+export async function openLogs(
+  clients: readonly ControlClient[],
+  timeoutMs?: number,
+): Promise<{
   logs: HostLog[];
   members: readonly Named[];
   missing: MissingLog[];

@@ -25,6 +25,7 @@ import type { Login } from '../../client/node/login.ts';
 import { readBody } from '../../frontends/http/body.ts';
 import { errorHeaders } from '../../frontends/http/envelopes.ts';
 import { PAGE_PATHS, pageFile } from '../../frontends/http/page-files.ts';
+import { readLogs } from '../terminal/audit-logs.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { userHeaders } from '../terminal/identity.ts';
 import { LocalDaemon } from '../terminal/local-daemon.ts';
@@ -84,11 +85,15 @@ const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
 const isSame = (a: string, b: string): boolean =>
   timingSafeEqual(sha256(utf8Bytes(a)), sha256(utf8Bytes(b)));
 
-/** @param port 0 selects a free port. */
+/**
+ * @param port 0 selects a free port.
+ * @param logHosts the hosts whose audit logs the page merges. Without it, the page reads one log.
+ */
 export async function serveUi(
   upstream: Upstream | UserUpstream,
   port: number,
   listener: CodeListener,
+  logHosts?: UserUpstream['hosts'],
 ): Promise<UiServer> {
   const code = randomBytes(16).toString('hex');
   let uses = 0;
@@ -116,10 +121,11 @@ export async function serveUi(
   async function response(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     checkHostAndOrigin(incoming, NAMES);
     const { authorization } = incoming.headers;
-    const { pathname } = new URL(incoming.url ?? '/', 'http://localhost');
+    const { pathname, searchParams } = new URL(incoming.url ?? '/', 'http://localhost');
     if (pathname === '/') {
       const { bytes, headers } = await pageFile(pathname);
-      const meta = `<meta name="${SERVER_META}" content="${'hosts' in upstream ? 'login' : 'host'}">`;
+      const kind = 'hosts' in upstream ? 'login' : logHosts ? 'tokens' : 'host';
+      const meta = `<meta name="${SERVER_META}" content="${kind}">`;
       const html = new TextDecoder().decode(bytes).replace('</head>', `${meta}</head>`);
       outgoing.writeHead(200, headers).end(html);
     } else if (PAGE_PATHS.some((known) => known === pathname)) {
@@ -132,7 +138,10 @@ export async function serveUi(
     ) {
       const closed = new AbortController();
       outgoing.once('close', () => closed.abort());
-      if ('hosts' in upstream) await serveUser(incoming, outgoing, upstream, closed.signal);
+      if (logHosts && incoming.method === 'GET' && pathname === '/local/audit') {
+        const clients = (await logHosts()).map((host) => host.until(closed.signal));
+        sendJson(outgoing, await readLogs(clients, Object.fromEntries(searchParams)));
+      } else if ('hosts' in upstream) await serveUser(incoming, outgoing, upstream, closed.signal);
       else await forward(incoming, outgoing, upstream, closed.signal);
     } else throw new BzzzError('NO_TOKEN', 'this tab belongs to an earlier run of `bzzz ui`');
   }
@@ -178,6 +187,11 @@ async function readCode(incoming: IncomingMessage): Promise<string> {
   return text;
 }
 
+function sendJson(outgoing: ServerResponse, value: unknown): void {
+  outgoing.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' });
+  outgoing.end(JSON.stringify(value));
+}
+
 function copyResponse(response: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   for (const name of RESPONSE_HEADERS) {
     const value = response.headers[name];
@@ -201,8 +215,7 @@ async function serveUser(
     const reason = new TextDecoder().decode(await readBody(incoming, LIMITS.controlBodyBytes));
     const clients = (await hosts()).map((host) => host.until(signal));
     const result = await serveApprovals(login, clients, `${method} ${path}`, reason);
-    outgoing.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' });
-    return void outgoing.end(JSON.stringify(result));
+    return sendJson(outgoing, result);
   }
   if (method !== 'GET') {
     throw new BzzzError(
