@@ -96,6 +96,7 @@ export const RELEASE_ONLY: readonly string[] = [
   'cluster/npm',
   'cluster/old-releases',
   'cluster/page',
+  'cluster/page-keys',
   'cluster/page-outages',
   'cluster/page-records',
   'cluster/pages',

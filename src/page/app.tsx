@@ -6,7 +6,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
-import type { LocalRequests } from '../client/local-approvals.ts';
 import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
 import { AuditView } from './audit.tsx';
@@ -31,7 +30,7 @@ import { SignatureList, ThisHost, Warnings } from './state.tsx';
 import { Text } from './text.tsx';
 import { isLocalLogin } from './token.ts';
 import { TokensView } from './tokens.tsx';
-import { UserApprovals, useUserRequests } from './user-approvals.tsx';
+import { UserApprovals, type UserRequests, useUserRequests } from './user-approvals.tsx';
 import { OwnPermissions, UsersView } from './users.tsx';
 
 interface Props {
@@ -58,7 +57,7 @@ const hostQuestions = ({ questions }: Snapshot): Snapshot['questions'] =>
   isLocalLogin() ? [] : questions;
 
 /** Counts the pending approvals that the overview page lists. */
-const pendingCount = (overview: Snapshot, { requests }: LocalRequests): number =>
+const pendingCount = (overview: Snapshot, { requests }: UserRequests): number =>
   requests.length +
   hostQuestions(overview).length +
   overview.replacements.filter((one) => one.pending).length +
@@ -214,7 +213,7 @@ function showInTab({ tone, text }: Label): void {
 function View(props: {
   readonly route: Route;
   readonly overview: Snapshot;
-  readonly forUser: LocalRequests;
+  readonly forUser: UserRequests;
   /** Announces a text to screen readers. */
   readonly announce: (text: string) => void;
 }): JSX.Element {

@@ -6,12 +6,14 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
-import type { Connector } from '../client/types.ts';
+import type { Connector, Routes } from '../client/types.ts';
 import { Caller } from './caller.tsx';
+import { Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { Details } from './details.tsx';
 import { KeyUsage } from './key-usage.tsx';
-import { ago, type NameLookup, type Overview, span } from './labels.ts';
+import { ago, capitalized, type NameLookup, type Overview, span } from './labels.ts';
+import { Text } from './text.tsx';
 
 type Approval = Overview['questions'][number];
 
@@ -26,8 +28,6 @@ interface Props {
 
 /** How long decided requests stay visible after the last pending one is gone. */
 const LINGER_MS = 5_000;
-
-export const NOT_PENDING = 'This request is no longer pending.';
 
 /**
  * Returns the requests to display. New ones are appended, and decided ones stay while others are
@@ -88,6 +88,7 @@ function Row({
   /** True if the request is no longer pending: it was decided here or elsewhere, or it expired. */
   readonly isOver: boolean;
 }): JSX.Element {
+  const { self } = useCluster().overview;
   const { sessionId, key, purpose, asker, command, details, needs, since, until } = question;
   return (
     <li>
@@ -95,19 +96,53 @@ function Row({
         <Caller of={{ name: nameOf(asker) }} /> requests {purpose} for key{' '}
         <span class="name">{key}</span>{' '}
         <small>
-          {ago(since, now)}, expires in {span(now, until)}
+          {ago(since, now)}
+          {!isOver && `, expires in ${span(now, until)}`}
         </small>
       </p>
       <Details rows={details} />
       {purpose === 'permanent retirement' && <KeyUsage connector={connector} of={{ sessionId }} />}
-      <p class="soft">
-        {needs > 1
-          ? `This request needs ${needs} more approvals, including yours.`
-          : 'Your approval is the last one required.'}
-      </p>
-      <Command text={command} />
-      <Command text={command.replace('approve', 'deny')} />
-      {isOver && <p class="soft">{NOT_PENDING}</p>}
+      {isOver ? (
+        <Outcome sessionId={sessionId} />
+      ) : (
+        <>
+          <p class="soft">
+            This request needs {counted(needs, 'more approval')}. To decide it, the owner of{' '}
+            {nameOf(self)} runs one of these commands there:
+          </p>
+          <Command text={command} />
+          <Command text={command.replace('approve', 'deny')} />
+        </>
+      )}
     </li>
+  );
+}
+
+type Change = NonNullable<Routes['GET /v1/sessions/{id}']['result']['change']>;
+
+function outcomeText({ state, answer, needs, reason }: Change, host: string): string {
+  if (state === 'done') return 'Approved, and in effect.';
+  if (state === 'over') return `Not applied: ${reason}`;
+  if (state === 'agreed') return `Approved, but not in effect yet${reason ? `: ${reason}` : '.'}`;
+  const own =
+    answer === 'approved' || answer === 'denied' ? `${capitalized(answer)} on ${host}. ` : '';
+  return `${own}It needs ${counted(needs, 'more approval')}.`;
+}
+
+/** What became of a key change that no longer waits for this host. */
+function Outcome({ sessionId }: { readonly sessionId: string }): JSX.Element {
+  const { connector, overview, nameOf } = useCluster();
+  const load = async () => ({
+    host: nameOf(overview.self),
+    ...(await connector.call('GET /v1/sessions/{id}', { path: { id: sessionId } })),
+  });
+  return (
+    <Loaded query={useQuery(sessionId, load)}>
+      {({ change, host }) => (
+        <p class="name">
+          <Text of={change ? outcomeText(change, host) : 'The outcome is unknown.'} />
+        </p>
+      )}
+    </Loaded>
   );
 }

@@ -5,7 +5,7 @@
 import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
 import { sizeText } from '../base/size-text.ts';
-import { Loaded, useCluster, useQuery } from './cluster.tsx';
+import { Hidden, Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { Inventory } from './inventory.tsx';
 import { type Authority, authorityLabel, byName, revocationListText } from './labels.ts';
@@ -19,39 +19,44 @@ export const CertificatesView = ({ id }: Route): JSX.Element =>
   id === '' ? <Authorities /> : <AuthorityView id={id} />;
 
 function Authorities(): JSX.Element {
-  const { connector, overview } = useCluster();
-  const query = useQuery('authorities', () => connector.call('GET /v1/ca'), overview.at);
+  const { connector, overview, may } = useCluster();
+  const query = useQuery('authorities', () => connector.call('GET /v1/ca'));
   return (
     <>
       <Title text="Certificates" />
       <Loaded query={query}>
         {(all) =>
-          all.length === 0 ? (
+          all.length === 0 && may('read') ? (
             <Card title="No certificate authorities">
-              {overview.user && <p class="soft">Your permissions may hide some.</p>}
               <p class="empty">To issue TLS certificates with ACME, run on a host:</p>
               <Command text="bzzz cert init tls --names '*.lab' --url https://ca.lab:4750 --acme 7d" />
               <p class="empty">For SSH certificates:</p>
               <Command text="bzzz cert init staff --principals deploy --max 8h" />
             </Card>
           ) : (
-            <Card title="Certificate authorities">
-              <ul>
-                {all
-                  .toSorted((a, b) => byName.compare(a.name, b.name))
-                  .map((one) => (
-                    <li key={one.keyId}>
-                      <div class="row">
-                        <a class="name" href={href('certificates', one.keyId)}>
-                          <Text of={one.name} />
-                        </a>
-                        <Badge {...authorityLabel(one, overview.at)} />
-                      </div>
-                      <Status of={one} />
-                    </li>
-                  ))}
-              </ul>
-            </Card>
+            <>
+              <Card title="Certificate authorities">
+                <ul>
+                  {all
+                    .toSorted((a, b) => byName.compare(a.name, b.name))
+                    .map((one) => (
+                      <li key={one.keyId}>
+                        <div class="row">
+                          <a class="name" href={href('certificates', one.keyId)}>
+                            <Text of={one.name} />
+                          </a>
+                          <Badge {...authorityLabel(one, overview.at)} />
+                        </div>
+                        <Status of={one} />
+                      </li>
+                    ))}
+                </ul>
+                {!may('read') && (
+                  <Hidden what={`any ${all.length > 0 ? 'other ' : ''}certificate authorities`} />
+                )}
+              </Card>
+              {all.length > 0 && <Inventory of={all} isSummary />}
+            </>
           )
         }
       </Loaded>
@@ -76,7 +81,7 @@ function Status({ of: { ca, chain, list, usage } }: { readonly of: Authority }):
 function AuthorityView({ id }: { readonly id: string }): JSX.Element {
   const { connector, overview } = useCluster();
   const load = () => connector.call('GET /v1/ca/{key}', { path: { key: id } });
-  const query = useQuery(id, load, overview.at);
+  const query = useQuery(id, load);
   const parents = [{ text: 'Certificates', href: href('certificates') }];
   return (
     <>
@@ -95,7 +100,7 @@ function AuthorityView({ id }: { readonly id: string }): JSX.Element {
                 <Status of={authority} />
               </Card>
             </div>
-            <Inventory of={authority} />
+            <Inventory of={[authority]} />
           </>
         )}
       </Loaded>

@@ -7,20 +7,23 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
-import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
-import { CA_NAMES, keyTypeText, ruleApprovals } from '../mpc/keys/key-labels.ts';
+import { exportFormatsOf, rulesPermitExport } from '../mpc/keys/export-formats.ts';
+import { CA_NAMES, formatsOf, keyTypeText, ruleApprovals } from '../mpc/keys/key-labels.ts';
+import { splitRule } from '../mpc/policy/formats/limit.ts';
+import { allowsPath } from '../mpc/policy/formats/path-limit.ts';
 import { PROTECTION_TEXTS, shareText } from '../mpc/redundancy/health-labels.ts';
 import { guardText } from '../mpc/review/guard.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
 import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
+import { ADDRESS_TITLES, type AddressFormat, KeyAddress } from './key-address.tsx';
 import { KeyUsage } from './key-usage.tsx';
 import { useKeySearch } from './keys.tsx';
 import {
   availabilityLabel,
   byName,
-  isLimited,
+  capitalized,
   type KeyRow,
   type Label,
   type NameLookup,
@@ -29,15 +32,15 @@ import {
 } from './labels.ts';
 import { Badge, Card, Properties, Tabs, Time, Title } from './layout.tsx';
 import { href, type Route } from './route.ts';
-import { Text } from './text.tsx';
+import { Text, TextWithCode } from './text.tsx';
+import { isPayment, Totals } from './totals.tsx';
 
 type Key = Routes['GET /v1/keys/{name}']['result'];
 
-/** In the order of the tabs. The Solana and Taproot formats are meant for derived keys. */
+/** In the order of the tabs. Addresses have a card of their own. */
 const FORMAT_NAMES: Readonly<Partial<Record<KeyExportFormat, string>>> = {
   pem: 'PEM',
   ssh: 'OpenSSH',
-  ethereum: 'Ethereum address',
   xpub: 'xpub',
   age: 'age recipient',
   'age-identity': 'age identity',
@@ -55,15 +58,19 @@ const HOLDER_STATES: Readonly<Record<KeyRow['holders'][number]['state'], Label>>
   'no share': { tone: 'bad', text: 'No share' },
 };
 
-const STOPPED: Label = { tone: 'warn', text: 'Key stopped' };
+/** The problems that are more specific than a holder's state. */
+const HOLDER_PROBLEMS: Readonly<Record<string, Label>> = {
+  stopped: { tone: 'warn', text: 'Key stopped' },
+  removed: { tone: 'bad', text: 'Removed' },
+};
 
 const sortPeers = (peers: readonly string[], nameOf: NameLookup): string[] =>
   peers.toSorted((a, b) => byName.compare(nameOf(a), nameOf(b)));
 
 export function KeyView({ id, query }: Route): JSX.Element {
-  const { connector, overview } = useCluster();
+  const { connector, overview, may } = useCluster();
   const load = (): Promise<Key> => connector.call('GET /v1/keys/{name}', { path: { name: id } });
-  const key = useQuery(id, load, overview.at);
+  const key = useQuery(id, load);
   const keyId = key.value?.keyId;
   // The overview has no row for a key that is retired or not confirmed yet.
   const row = useKeySearch(keyId ?? '').value?.rows.find((one) => one.keyId === keyId);
@@ -86,12 +93,19 @@ export function KeyView({ id, query }: Route): JSX.Element {
             <div class="columns">
               <div>
                 <PublicKey of={value} id={id} format={query.format} />
+                <Address of={value} />
                 <KeyDetails of={value} />
               </div>
               <div>
                 <Holders of={value} row={row} />
                 <Rules of={value} />
-                {!isLimited(overview.user) && <Dependents key={value.keyId} of={value} />}
+                {(value.totals ||
+                  (formatsOf(value.allow)?.some(isPayment) ?? addressFormatOf(value))) && (
+                  <Card title="Remaining totals">
+                    <Totals of={value} />
+                  </Card>
+                )}
+                {may('read') && <Dependents key={value.keyId} of={value} />}
               </div>
             </div>
             <RecentEvents
@@ -110,6 +124,29 @@ export function KeyView({ id, query }: Route): JSX.Element {
 const showsXpub = ({ suite, allow = [] }: Key): boolean =>
   suite !== 'ed25519' || allow.some((rule) => /^sol-tx\b|[:,]path=/.test(rule));
 
+/** The formats that the daemon exports for this key. */
+const exportsOf = ({ suite, allow }: Key): readonly KeyExportFormat[] =>
+  exportFormatsOf(suite).filter((one) => allow === undefined || rulesPermitExport(allow, one));
+
+const addressFormatOf = (key: Key): AddressFormat | undefined =>
+  exportsOf(key).find((one): one is AddressFormat => one in ADDRESS_TITLES);
+
+function Address({ of: key }: { readonly of: Key }): JSX.Element | null {
+  const { keyId, name, shadowed, status, suite, allow } = key;
+  const format = addressFormatOf(key);
+  // Funds at the address of a retired key would be lost.
+  if (format === undefined || status === 'retired') return null;
+  const mayRootSign = allow?.some((rule) => allowsPath(splitRule(rule), suite, []));
+  return (
+    <KeyAddress
+      keyId={keyId}
+      reference={shadowed ? keyId : name}
+      format={format}
+      mayRootSign={mayRootSign ?? true}
+    />
+  );
+}
+
 function PublicKey(props: {
   readonly of: Key;
   /** The key's name or ID in the URL. */
@@ -117,12 +154,12 @@ function PublicKey(props: {
   readonly format: string | undefined;
 }): JSX.Element {
   const { connector } = useCluster();
-  const { keyId, suite, publicKey, configHash, epoch, taproot } = props.of;
-  const exported = exportFormatsOf(suite).filter((one) => one !== 'xpub' || showsXpub(props.of));
+  const { keyId, publicKey, taproot } = props.of;
+  const exported = exportsOf(props.of).filter((one) => one !== 'xpub' || showsXpub(props.of));
   const order = Object.keys(FORMAT_NAMES) as KeyExportFormat[];
   const formats = [...order.filter((one) => exported.includes(one)), 'hex' as const];
   const format = formats.find((one) => one === props.format) ?? formats[0] ?? 'hex';
-  const text = useQuery(`${keyId} ${format} ${configHash} ${epoch}`, async () => {
+  const text = useQuery(`${keyId} ${format}`, async () => {
     if (format === 'hex') return publicKey;
     const input = { path: { name: keyId }, query: { format } };
     return (await connector.call('GET /v1/keys/{name}/export', input)).text;
@@ -151,7 +188,7 @@ function approvalText({ policy, guard, allow }: Key): string {
 }
 
 function Rules({ of: key }: { readonly of: Key }): JSX.Element {
-  const { nameOf } = useCluster();
+  const { nameOf, may } = useCluster();
   const { allow, limits, requesters, suite } = key;
   const warnings = [...(key.guardWarnings ?? []), ...(key.ruleWarnings ?? [])];
   const rules = allow?.map((rule) => (
@@ -167,7 +204,7 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
     <Card title="Rules">
       <Properties
         of={{
-          Guard: key.guard && <div class="sentence">{guardText(key.guard)}</div>,
+          Guard: key.guard && capitalized(guardText(key.guard)),
           Approval: approvalText(key),
           Requesters: hosts.length > 0 ? hosts : 'None',
           Clients: limits.namedTokens ? 'Only named tokens' : undefined,
@@ -177,15 +214,17 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
             warnings.length > 0 &&
             warnings.map((warning) => (
               <div key={warning} class="warn">
-                <Text of={warning} />
+                <TextWithCode of={warning} />
               </div>
             )),
           'Policy program': limits.policyProgram ? 'Required on every holder' : undefined,
           'Size limit': limits.messageBytes && counted(limits.messageBytes, 'byte'),
           'Rate limit': limits.perMinute ? `${limits.perMinute} per minute` : 'None',
-          'Pending changes': key.changes?.map(({ sessionId }) => (
-            <Command key={sessionId} text={`bzzz session show ${sessionId.slice(0, 16)}`} />
-          )),
+          'Pending changes': may('read')
+            ? key.changes?.map(({ sessionId }) => (
+                <Command key={sessionId} text={`bzzz session show ${sessionId.slice(0, 16)}`} />
+              ))
+            : key.changes && `${key.changes.length}, with details hidden from you`,
         }}
       />
     </Card>
@@ -225,7 +264,7 @@ function Holders({
         {sortPeers(peers, nameOf).map((peerId) => {
           const state = row?.holders.find((one) => one.peerId === peerId)?.state;
           const report = key.redundancy?.holders.find((one) => one.peerId === peerId);
-          const label = report?.problem === 'stopped' ? STOPPED : state && HOLDER_STATES[state];
+          const label = HOLDER_PROBLEMS[report?.problem ?? ''] ?? (state && HOLDER_STATES[state]);
           return (
             <li key={peerId} class="row">
               <span class="name">
@@ -251,7 +290,7 @@ function Redundancy({ of }: { readonly of: NonNullable<Key['redundancy']> }): JS
   return (
     <Properties
       of={{
-        Remedy: remedy && <Text of={remedy.text} />,
+        Remedy: remedy && <TextWithCode of={remedy.text} />,
         Command: remedy?.command && <Command text={remedy.command} />,
         Protected: protection && PROTECTION_TEXTS[protection.state],
         Snapshot: protection && (snapshot?.isCurrent ? 'current' : snapshot ? 'outdated' : 'none'),

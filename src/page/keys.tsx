@@ -4,28 +4,26 @@
  * @module
  */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { counted, joinNames } from '../base/counted.ts';
 import { holderProblem } from '../mpc/keys/key-labels.ts';
-import { Loaded, type Query, useCluster, useQuery } from './cluster.tsx';
+import { Hidden, Loaded, type Query, useCluster, useQuery } from './cluster.tsx';
+import { useDebounced } from './debounce.tsx';
 import {
   availabilityLabel,
-  isLimited,
   type KeyRow,
   keySummary,
-  missingHostsText,
   type Overview,
   ownShareProblem,
   sortByName,
 } from './labels.ts';
 import { Badge, Card } from './layout.tsx';
 import { href, type Route } from './route.ts';
-import { Text } from './text.tsx';
+import { Text, TextWithCode } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
 
 /** The search box is shown if there are at least this many keys. */
 const SEARCH_FROM = 8;
-const DEBOUNCE_MS = 200;
 
 /** Finds keys by name or ID. It asks the daemon only if the overview does not have every key. */
 export function useKeySearch(find: string): Query<Overview['keys']> {
@@ -34,7 +32,7 @@ export function useKeySearch(find: string): Query<Overview['keys']> {
   const isLocal = find === '' || keys.total === keys.rows.length;
   const load = async (): Promise<Overview['keys']> =>
     isLocal ? keys : (await connector.call('GET /v1/overview', { query: { find } })).keys;
-  const remote = useQuery(isLocal ? '' : find, load, overview.at);
+  const remote = useQuery(isLocal ? '' : find, load);
   if (!isLocal) return remote;
   const wanted = find.toLowerCase();
   const rows = keys.rows.filter(
@@ -50,19 +48,18 @@ export function Keys(props: {
   readonly route: Route;
 }): JSX.Element {
   const { offline, route } = props;
-  const { overview, nameOf } = useCluster();
+  const { overview, nameOf, may } = useCluster();
   const { total } = overview.keys;
-  const find = route.query.find ?? '';
-  const [typed, setTyped] = useState(find);
-  useEffect(() => setTyped(find), [find]);
-  useEffect(() => {
-    if (typed === find) return undefined;
-    // Replacing the history entry keeps keystrokes out of the back button's list.
-    const search = (): void => location.replace(href(route.view, '', { find: typed }));
-    const timer = setTimeout(search, DEBOUNCE_MS);
-    return () => clearTimeout(timer);
-  }, [typed]);
-  const keys = useKeySearch(find.trim());
+  const [typed, setTyped] = useState(route.query.find ?? '');
+  useLayoutEffect(() => setTyped(route.query.find ?? ''), [route]);
+  const search = (text: string): void => {
+    setTyped(text);
+    // Unlike a navigation, this does not change the route, which would arrive late and overwrite
+    // the characters that were typed meanwhile.
+    history.replaceState(null, '', href(route.view, '', { find: text }));
+  };
+  const find = useDebounced(typed.trim());
+  const keys = useKeySearch(find);
   const names = joinNames([...offline].map(nameOf));
   const searchBox = (total >= SEARCH_FROM || typed !== '') && (
     <input
@@ -71,16 +68,13 @@ export function Keys(props: {
       placeholder={`Search ${total} keys`}
       maxLength={128}
       value={typed}
-      onInput={(event) => setTyped(event.currentTarget.value)}
+      onInput={(event) => search(event.currentTarget.value)}
     />
   );
   const title = route.view === 'keys' ? counted(total, 'key') : 'Keys';
   return (
     <Card title={names ? `${title} (preview without ${names})` : title} action={searchBox}>
-      {total === 0 && isLimited(overview.user) && (
-        <p class="empty">You have no permission for any key.</p>
-      )}
-      {total === 0 && !isLimited(overview.user) && (
+      {total === 0 && may('read') && (
         <p class="empty">
           No keys yet. To create a key, run{' '}
           <code>bzzz key create NAME --threshold 2 --parties 3</code>
@@ -105,6 +99,7 @@ export function Keys(props: {
           </>
         )}
       </Loaded>
+      {!may('read') && <Hidden what={total === 0 ? 'all keys' : 'any other keys'} />}
     </Card>
   );
 }
@@ -125,9 +120,6 @@ export function KeyList(props: {
     <>
       <ul>
         {shown.map((key) => {
-          const more = [ownShareProblem(key), missingHostsText(key, nameOf)].filter(
-            (text) => text !== '',
-          );
           return (
             <li key={key.keyId}>
               <div class="row">
@@ -154,8 +146,13 @@ export function KeyList(props: {
                     </>
                   );
                 })}
-                {more.map((text) => `. ${text}`)}
+                {key.own && `. ${ownShareProblem(key)}`}
               </p>
+              {key.remedy && (
+                <p class="soft">
+                  Remedy: <TextWithCode of={key.remedy} />
+                </p>
+              )}
             </li>
           );
         })}

@@ -117,17 +117,6 @@ export function tokenLabel(
   return { tone: status === 'expiring' ? 'warn' : 'good', text: `Expires in ${left}` };
 }
 
-/**
- * Names the hosts that must come back before a key can sign again. Returns `''` if the key can
- * sign, or if their return would not be enough.
- */
-export function missingHostsText({ spare, holders, decrypts }: KeyRow, nameOf: NameLookup): string {
-  const away = holders.flatMap((one) => (one.state === 'away' ? nameOf(one.peerId) : []));
-  if (spare >= 0 || away.length < -spare) return '';
-  const some = away.length > -spare ? `${-spare} of ` : '';
-  return `${decrypts ? 'Decryption' : 'Signing'} resumes when ${some}${joinNames(away)} ${spare === -1 ? 'is' : 'are'} back online`;
-}
-
 /** Returns the display name of a host. */
 export type NameLookup = (peerId: string) => string;
 

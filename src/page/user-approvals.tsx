@@ -5,22 +5,44 @@
  */
 
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { loginCaller } from '../access/types.ts';
 import { callerName, callerText } from '../base/caller-text.ts';
-import { counted } from '../base/counted.ts';
+import { counted, joinNames } from '../base/counted.ts';
 import { escapeText } from '../base/escape.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { LocalRequest, LocalRequests, LocalReview } from '../client/local-approvals.ts';
 import { decodeError } from '../client/responses.ts';
-import { NOT_PENDING, useStableRows } from './approvals.tsx';
+import { useStableRows } from './approvals.tsx';
 import { Caller } from './caller.tsx';
+import { Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { Details } from './details.tsx';
 import { ago, errorText, span } from './labels.ts';
+import { Card } from './layout.tsx';
 import { Text } from './text.tsx';
 import { isLocalLogin, storedBearer } from './token.ts';
+import { isPayment, Totals } from './totals.tsx';
+import { useTruncatedList } from './truncated-list.tsx';
 
 const POLL_MS = 2_000;
+/** How often a pending payment's totals are read. Each read asks the key's holders. */
+const TOTALS_MS = 10_000;
+/** The most requests that stay listed after their hosts have forgotten them. */
+const MAX_FORGOTTEN = 128;
+
+interface Request extends Omit<LocalRequest, 'state'> {
+  /** `unknown`: it was pending, and has ended without this page seeing how. */
+  readonly state: LocalRequest['state'] | 'unknown';
+  /** Set if the request's host could not be asked, so that this is its last known state. */
+  readonly isOld?: boolean;
+}
+
+export interface UserRequests extends Omit<LocalRequests, 'requests'> {
+  /** The requests that wait for this user. */
+  readonly requests: readonly Request[];
+  readonly all: readonly Request[];
+}
 
 type Announce = (text: string) => void;
 
@@ -33,15 +55,41 @@ async function callLocal<T>(path: string, reason?: string): Promise<T> {
   return response.json();
 }
 
+/** Adds the earlier requests that a listing lacks. Only a host that responds can end a request. */
+function withEarlier(listing: LocalRequests, earlier: readonly Request[]): UserRequests {
+  const listed = new Set(listing.requests.map(({ sessionId }) => sessionId));
+  const missing = earlier.filter(({ sessionId }) => !listed.has(sessionId));
+  // A failure without a host is that of `bzzz ui` itself.
+  const mayStillWait = ({ state, asker, until }: Request): boolean =>
+    state === 'waiting' &&
+    Date.parse(until) > Date.now() &&
+    listing.failures.some(({ peerId = asker }) => peerId === asker);
+  const forgotten = missing
+    .filter((one) => !mayStillWait(one))
+    .slice(0, MAX_FORGOTTEN)
+    .map((one): Request => ({ ...one, state: one.state === 'waiting' ? 'unknown' : one.state }));
+  const old = missing.filter(mayStillWait).map((one): Request => ({ ...one, isOld: true }));
+  const all = [...listing.requests, ...old, ...forgotten].sort(
+    (a, b) => Date.parse(b.since) - Date.parse(a.since),
+  );
+  return { ...listing, all, requests: all.filter((one) => one.state === 'waiting' && one.isMine) };
+}
+
 /** Polls for the requests. There are none unless the page belongs to a login. */
-export function useUserRequests(): LocalRequests {
-  const [state, setState] = useState<LocalRequests>({ requests: [], hosts: [], failures: [] });
+export function useUserRequests(): UserRequests {
+  const [state, setState] = useState(() =>
+    withEarlier({ requests: [], hosts: [], failures: [] }, []),
+  );
   useEffect(() => {
     let isStopped = false;
     const poll = async (): Promise<void> => {
       if (isStopped) return;
-      await callLocal<LocalRequests>('').then(setState, (thrown: unknown) =>
-        setState((last) => ({ ...last, failures: [`bzzz ui: ${errorText(thrown)}`] })),
+      await callLocal<LocalRequests>('').then(
+        (listing) => setState(({ all }) => withEarlier(listing, all)),
+        (thrown: unknown) => {
+          const failures = [{ peerId: undefined, name: 'any host', error: errorText(thrown) }];
+          setState(({ all, hosts }) => withEarlier({ requests: [], hosts, failures }, all));
+        },
       );
       setTimeout(poll, POLL_MS);
     };
@@ -54,87 +102,158 @@ export function useUserRequests(): LocalRequests {
 }
 
 export function UserApprovals({
-  of: { requests, hosts, failures },
+  of: { requests, all, hosts, failures },
   announce,
 }: {
-  readonly of: LocalRequests;
+  readonly of: UserRequests;
   readonly announce: Announce;
 }): JSX.Element {
   const rows = useStableRows(requests, announce);
+  const latest = new Map(all.map((one) => [one.sessionId, one]));
+  const shown = new Set(rows.map(({ question }) => question.sessionId));
+  const hostOf = ({ asker }: Request): string =>
+    hosts.find(({ peerId }) => peerId === asker)?.name ?? asker;
   return (
     <>
       {rows.length > 0 && (
-        <section aria-labelledby="user-approvals" class="urgent">
-          <h2 id="user-approvals">Waiting for your approval</h2>
+        <Card title="Waiting for your approval" isUrgent>
           <ul>
-            {rows.map(({ question, isOver }) => (
+            {rows.map(({ question }) => (
               <Row
                 key={question.sessionId}
-                request={question}
-                host={hosts.find(({ peerId }) => peerId === question.asker)?.name ?? question.asker}
-                isOver={isOver}
+                request={latest.get(question.sessionId) ?? { ...question, state: 'unknown' }}
+                host={hostOf(question)}
                 announce={announce}
               />
             ))}
           </ul>
-        </section>
+        </Card>
       )}
-      {failures.map((text) => (
-        <p key={text} class="soft">
-          Cannot list the pending approvals of {escapeText(text)}
+      {failures.map(({ name, error }) => (
+        <p key={name} class="soft">
+          Cannot list the pending approvals of <Text of={`${name}: ${error}`} />
         </p>
       ))}
+      <OtherRequests all={all.filter(({ sessionId }) => !shown.has(sessionId))} hostOf={hostOf} />
     </>
   );
 }
 
-function Row({
-  request,
-  host,
-  isOver,
-  announce,
-}: {
-  readonly request: LocalRequest;
-  readonly host: string;
-  readonly isOver: boolean;
-  readonly announce: Announce;
-}): JSX.Element {
-  const { sessionId, key, requestedBy, isDecryption, needs, since, until } = request;
-  const [review, setReview] = useState<LocalReview>();
-  const [failure, setFailure] = useState<unknown>();
-  const load = (): void => {
-    setFailure(undefined);
-    callLocal<LocalReview>(`/${sessionId}`).then(setReview, setFailure);
-  };
-  useEffect(load, [sessionId]);
+/** The requests that have ended, or that wait for other users. */
+function OtherRequests(props: {
+  readonly all: readonly Request[];
+  readonly hostOf: (request: Request) => string;
+}): JSX.Element | null {
+  const { shown, button } = useTruncatedList(props.all, 3);
+  if (shown.length === 0) return null;
+  return (
+    <Card title="Recent requests">
+      <ul>
+        {shown.map((request) => (
+          <li key={request.sessionId}>
+            <Heading of={request} host={props.hostOf(request)} />
+            <Status of={request} host={props.hostOf(request)} />
+          </li>
+        ))}
+      </ul>
+      {button}
+    </Card>
+  );
+}
+
+function Heading(props: { readonly of: Request; readonly host: string }): JSX.Element {
+  const { user, key, isDecryption, state, since, until, meta } = props.of;
   const now = new Date().toISOString();
   return (
-    <li>
+    <>
       <p>
-        <Requester label={requestedBy} host={host} /> requests a{' '}
+        <Caller of={callerName(loginCaller(user), 'reported')} /> on <Text of={props.host} />{' '}
+        {state === 'waiting' ? 'requests' : 'requested'} a{' '}
         {isDecryption ? 'decryption' : 'signature'} with key <span class="name">{key}</span>{' '}
         <small>
-          {ago(since, now)}, expires in {span(now, until)}
+          {ago(since, now)}
+          {state === 'waiting' && until > now && `, expires in ${span(now, until)}`}
         </small>
       </p>
-      {review && <p>{review.text}</p>}
-      <Note text={request.meta} />
-      {review && <Details rows={[...review.details, { name: 'ID', values: [sessionId] }]} />}
-      {failure !== undefined && !isOver && (
-        <p>
-          Cannot load the message: {escapeText(errorText(failure))}{' '}
-          <button type="button" class="small" onClick={load}>
-            Retry
-          </button>
+      {meta !== undefined && (
+        <p class="soft">
+          Note from the requester (not verified): “<bdi>{escapeText(meta)}</bdi>”
         </p>
       )}
-      <p class="soft">This request needs {counted(needs, 'more approval')}. One denial ends it.</p>
-      {review?.needsFile && <Command text={`bzzz session approve ${sessionId} --file FILE`} />}
+    </>
+  );
+}
+
+function statusText({ state, needs, decisions, isOld }: Request, host: string): string {
+  const by = (wanted: 'approved' | 'denied'): string =>
+    joinNames(
+      decisions
+        .filter((one) => one.state === wanted)
+        .map((one) => `${callerText(one.by)}${one.reason ? ` (“${one.reason}”)` : ''}`),
+    );
+  switch (state) {
+    case 'waiting': {
+      if (isOld) return `Pending when ${host} last responded. Retrying…`;
+      const given = by('approved') && `Approved by ${by('approved')}. `;
+      return `${given}This request needs ${counted(needs, 'more approval')}. One denial ends it.`;
+    }
+    case 'approved':
+      return `Approved by ${by('approved')}.`;
+    case 'denied':
+      return `Denied by ${by('denied')}.`;
+    case 'expired':
+      return 'Expired without enough approvals.';
+    case 'cancelled':
+      return 'Canceled. If the requester tries again, that is a new request.';
+    case 'unknown':
+      return `The outcome is unknown, because ${host} has not reported it. The audit log has any decision.`;
+  }
+}
+
+const Status = (props: { readonly of: Request; readonly host: string }): JSX.Element => (
+  <p class={props.of.state === 'waiting' && !props.of.isOld ? 'soft' : 'name'}>
+    <Text of={statusText(props.of, props.host)} />
+  </p>
+);
+
+function Row(props: {
+  readonly request: Request;
+  readonly host: string;
+  readonly announce: Announce;
+}): JSX.Element {
+  const { request, host, announce } = props;
+  const { sessionId, key, user, state } = request;
+  const isOver = state !== 'waiting' || !request.isMine;
+  // An ID determines its message, and hosts audit each read of one. They forget it once it has ended.
+  const cache = useRef<LocalReview>(null);
+  const query = useQuery(sessionId, async () => {
+    if (state === 'waiting') cache.current ??= await callLocal<LocalReview>(`/${sessionId}`);
+    return cache.current;
+  });
+  return (
+    <li>
+      <Heading of={request} host={host} />
+      <Loaded query={query}>
+        {(review) =>
+          review && (
+            <>
+              <p>{review.text}</p>
+              <Details rows={[...review.details, { name: 'ID', values: [sessionId] }]} />
+              {isPayment(review.form) && <PaymentTotals of={request} form={review.form} />}
+              {review.needsFile && !isOver && (
+                <Command text={`bzzz session approve ${sessionId} --file FILE`} />
+              )}
+            </>
+          )
+        }
+      </Loaded>
+      <Status of={request} host={host} />
       <Answer
-        from={callerText(requestedBy)}
+        from={user}
         keyName={key}
-        mayApprove={review?.needsFile === false}
+        mayApprove={query.value?.needsFile === false}
         isOver={isOver}
+        isReachable={!request.isOld}
         send={(decision, reason) => callLocal(`/${sessionId}/${decision}`, reason)}
         announce={announce}
       />
@@ -142,25 +261,18 @@ function Row({
   );
 }
 
-/** Emphasizes the person or program. Without a label, the host itself is the requester. */
-const Requester = (props: {
-  readonly label: string | undefined;
-  readonly host: string;
-}): JSX.Element =>
-  props.label === undefined ? (
-    <Caller of={{ name: props.host }} />
-  ) : (
-    <>
-      <Caller of={callerName(props.label, 'reported')} /> on <Text of={props.host} />
-    </>
-  );
-
-function Note({ text }: { readonly text: string | undefined }): JSX.Element | null {
-  if (text === undefined) return null;
+function PaymentTotals(props: { readonly of: Request; readonly form: string }): JSX.Element {
+  const { keyId, user, state } = props.of;
+  const { connector } = useCluster();
+  const load = () => connector.call('GET /v1/keys/{name}', { path: { name: keyId } });
+  const key = useQuery(keyId, load, `${state} ${Math.floor(Date.now() / TOTALS_MS)}`);
   return (
-    <p class="soft">
-      Note from the requester (not verified): “<bdi>{escapeText(text)}</bdi>”
-    </p>
+    <>
+      <p class="name">Remaining totals{state === 'waiting' && ', before this payment'}</p>
+      <Loaded query={key}>
+        {(value) => <Totals of={value} payment={{ form: props.form, user }} />}
+      </Loaded>
+    </>
   );
 }
 
@@ -171,19 +283,22 @@ interface AnswerProps {
   /** False until the message is displayed. */
   readonly mayApprove: boolean;
   readonly isOver: boolean;
+  /** False while the request's host does not respond. The reason stays editable. */
+  readonly isReachable: boolean;
   readonly send: (decision: 'approve' | 'deny', reason: string) => Promise<unknown>;
 }
 
-/** The buttons that approve and deny a request, and the outcome. */
+/** The buttons that approve and deny a request. */
 function Answer(props: AnswerProps): JSX.Element {
-  const { from, keyName, mayApprove, isOver, send, announce } = props;
+  const { from, keyName, mayApprove, isOver, isReachable, send, announce } = props;
   const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
   const [reason, setReason] = useState('');
+  const isClosed = isOver || state?.isOver === true;
   const answer = async (decision: 'approve' | 'deny'): Promise<void> => {
     setState({ text: 'Sending…', isOver: true });
     try {
       await send(decision, reason);
-      const text = decision === 'approve' ? 'Approved.' : 'Denied.';
+      const text = decision === 'approve' ? 'You approved it.' : 'You denied it.';
       setState({ text, isOver: true });
       announce(`${text} Key: ${keyName}`);
     } catch (thrown) {
@@ -209,29 +324,29 @@ function Answer(props: AnswerProps): JSX.Element {
             type="text"
             value={reason}
             maxLength={LIMITS.policyReasonBytes}
-            disabled={isOver || state?.isOver === true}
+            disabled={isClosed}
             onInput={(event) => setReason(event.currentTarget.value)}
           />
         </label>
         <button
           type="button"
           class="main"
-          disabled={!mayApprove || isOver || state?.isOver === true}
+          disabled={!mayApprove || !isReachable || isClosed}
           onClick={() => void answer('approve')}
         >
           Approve{buttonContext}
         </button>
         <button
           type="button"
-          disabled={isOver || state?.isOver === true}
+          disabled={!isReachable || isClosed}
           onClick={() => void answer('deny')}
         >
           Deny{buttonContext}
         </button>
       </div>
-      {(isOver || state !== undefined) && (
+      {state !== undefined && (
         <p class="soft">
-          <Text of={state?.text ?? NOT_PENDING} />
+          <Text of={state.text} />
         </p>
       )}
     </>

@@ -11,14 +11,14 @@ import { Command } from './command.tsx';
 import { ago, span, type User } from './labels.ts';
 import { Badge, Card, Properties, Title } from './layout.tsx';
 import { href } from './route.ts';
-import { Text } from './text.tsx';
+import { Text, TextWithCode } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
 
 type Access = Routes['GET /v1/access']['result'];
 
 export function UsersView(): JSX.Element {
-  const { connector, overview } = useCluster();
-  const access = useQuery('access', () => connector.call('GET /v1/access'), overview.at);
+  const { connector } = useCluster();
+  const access = useQuery('access', () => connector.call('GET /v1/access'));
   return (
     <>
       <Title text="Users">
@@ -130,8 +130,8 @@ function ListState({ of }: { readonly of: Access }): JSX.Element {
   return (
     <Card title="Access list">
       {of.warnings.map((warning) => (
-        <p key={warning} class="notice sentence">
-          <Text of={warning} />
+        <p key={warning} class="notice">
+          Warning: <TextWithCode of={warning} />
         </p>
       ))}
       <Properties

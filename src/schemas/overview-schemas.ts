@@ -64,6 +64,9 @@ const keyRow = z.strictObject({
   holders: z.array(
     z.strictObject({ peerId, state: z.enum(['signs', 'not ready', 'away', 'no share']) }),
   ),
+  remedy: z.string().optional().meta({
+    description: 'The next step of an operator, if the key has too few available holders',
+  }),
   own: z.enum(['lost', 'stale', 'pending', 'stopped']).nullable(),
   overdue: z.boolean().optional().meta({
     description: "Whether this host's share is overdue for a refresh and cannot be used to sign",

@@ -118,7 +118,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
   it('copies the public key in the formats of each suite', async () => {
     for (const [key, tab, format, count] of [
       ['backups', 'age recipient', 'age', 3],
-      ['wallet', 'Ethereum address', 'ethereum', 6],
+      ['wallet', 'xpub', 'xpub', 5],
       ['release', 'PEM', 'pem', 8],
     ] as const) {
       await go(href('keys', key));

@@ -9,7 +9,6 @@ import {
   headline,
   type KeyRow,
   keySummary,
-  missingHostsText,
   neededText,
   type Overview,
   revocationListText,
@@ -83,21 +82,6 @@ describe('the labels of the web UI', () => {
       tone: 'bad',
       text: 'Cannot sign on this host: refresh overdue',
     });
-  });
-
-  it('name the hosts that must come back, if that is enough to sign', () => {
-    const nameOf = (id: string) => id;
-    const states = (...all: KeyRow['holders'][number]['state'][]): KeyRow => ({
-      ...key,
-      spare: all.filter((state) => state === 'signs').length - 2,
-      holders: key.holders.map(({ peerId }, i) => ({ peerId, state: all[i] ?? 'signs' })),
-    });
-    const away = states('away', 'signs', 'away');
-    expect(missingHostsText(away, nameOf)).toBe(
-      'Signing resumes when 1 of attic and shed is back online',
-    );
-    expect(missingHostsText(states('no share', 'not ready', 'signs'), nameOf)).toBe('');
-    expect(missingHostsText(states('signs', 'signs', 'away'), nameOf)).toBe('');
   });
 
   it('summarise whether all keys can sign', () => {

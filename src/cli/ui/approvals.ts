@@ -4,8 +4,9 @@
  * do not have these routes, so a page that a host serves cannot approve.
  * @module
  */
-import { loginCaller } from '../../access/types.ts';
+
 import { validate } from '../../base/api-input.ts';
+import { compareText } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import {
   type ApprovalHost,
@@ -26,12 +27,19 @@ const LIST = 'GET /local/approvals';
 const REQUEST =
   /^(?:GET \/local\/approvals\/([\da-f]+)|POST \/local\/approvals\/([\da-f]+)\/(approve|deny))$/;
 
-const rowOf = ({ view, request: { via, user, subject } }: Pending): LocalRequest => ({
+const rowOf = (
+  { view, request: { via, user, subject } }: Pending,
+  viewer: string,
+): LocalRequest => ({
   sessionId: view.id,
   key: view.key.name,
+  keyId: view.key.keyId,
   asker: via,
-  requestedBy: loginCaller(user),
+  user,
+  state: view.state,
+  isMine: view.state === 'waiting' && view.waitingFor.includes(viewer),
   needs: view.needs,
+  decisions: view.decisions ?? [],
   since: view.createdAt,
   until: view.deadline,
   isDecryption: subject.action !== 'sign',
@@ -57,12 +65,16 @@ export async function serveApprovals(
     await login.settled();
     const removed = before.filter((name) => !login.knownHosts.some((host) => host.name === name));
     return {
-      requests: requests.filter(({ view }) => view.waitingFor.includes(user)).map(rowOf),
+      requests: requests.map((one) => rowOf(one, user)),
       hosts: login.link.hosts.map(({ peerId, name }) => ({ peerId, name })),
       failures: failures
         .filter(({ name }) => !removed.includes(name))
-        .map(({ name, error }) => `${name}: ${errorText(error)}`)
-        .sort(),
+        .map(({ name, error }) => ({
+          peerId: hosts.find((host) => host.name === name)?.peerId,
+          name,
+          error: errorText(error),
+        }))
+        .sort((a, b) => compareText(a.name, b.name)),
     };
   }
   const [, shownId, id = shownId, decision] = REQUEST.exec(target) ?? [];
@@ -72,9 +84,11 @@ export async function serveApprovals(
   const pending = findRequest(listing, id);
   if (pending === undefined) throw missingRequest(listing, id);
   checkFullId(pending, id);
-  if (decision === 'deny') return rowOf(await denyRequest(pending, reason));
+  const { user } = await login.signer();
+  if (decision === 'deny') return rowOf(await denyRequest(pending, reason), user);
   const review = await reviewRequest(pending);
   if (decision === 'approve')
-    return rowOf(await approveRequest(review, (until) => login.signer(until), reason));
-  return { text: review.what.text, details: review.details, needsFile: !review.isComplete };
+    return rowOf(await approveRequest(review, (until) => login.signer(until), reason), user);
+  const { form, text } = review.what;
+  return { form, text, details: review.details, needsFile: !review.isComplete };
 }

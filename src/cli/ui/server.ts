@@ -75,10 +75,10 @@ const REMOTE_REQUEST =
  */
 const OPERATE_REQUEST = /^GET \/v1\/(?:audit|access)(?:\?|$)/;
 /**
- * The reads that list API tokens. Only the owner may list them, and no list of scopes includes that
- * right, so these requests are forwarded with all the rights of the socket.
+ * The reads that list API tokens, or all users' totals of a key. No list of scopes includes those
+ * rights, so these requests are forwarded with all the rights of the socket.
  */
-const TOKENS_REQUEST = /^GET \/v1\/(?:tokens|keys\/[\da-f]{64}\/usage)(?:\?|$)/;
+const UNSCOPED_REQUEST = /^GET \/v1\/(?:tokens|keys\/(?:[\da-f]{64}\/usage|\w[\w.-]*))(?:\?|$)/;
 /** The daemon's response headers that are passed on. */
 const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
 
@@ -254,7 +254,7 @@ async function forward(
     ? new LocalDaemon({ socketPath: async () => ({ path: await upstream(), access: 'owner' }) })
     : new HttpHost(upstream, { dial, isUnpooled: true });
   const headers = {
-    ...(!TOKENS_REQUEST.test(`${method} ${path}`) && {
+    ...(!UNSCOPED_REQUEST.test(`${method} ${path}`) && {
       'x-bzzz-may': OPERATE_REQUEST.test(`${method} ${path}`) ? 'operate' : SCOPES,
     }),
     ...(isLocal && userHeaders(process.env)),

@@ -144,6 +144,7 @@ export interface NodeRoutes {
           threshold: number;
           spare: number;
           holders: { peerId: string; state: 'signs' | 'not ready' | 'away' | 'no share' }[];
+          remedy?: string;
           own: 'lost' | 'stale' | 'pending' | 'stopped' | null;
           overdue?: boolean;
         }[];

@@ -4,7 +4,8 @@
  */
 import { STANDARD_SUITES } from '../../formats/types.ts';
 import { FROST_SUITES, type SuiteName } from '../../threshold/suite-names.ts';
-import { KEY_EXPORT_FORMATS, type KeyExportFormat } from '../types.ts';
+import { covers, splitRule } from '../policy/formats/limit.ts';
+import { type FormatRule, KEY_EXPORT_FORMATS, type KeyExportFormat } from '../types.ts';
 
 /** The suites whose keys each format can hold. */
 export const FORMAT_SUITES: Readonly<Record<KeyExportFormat, readonly SuiteName[]>> = {
@@ -27,3 +28,28 @@ export const FORMAT_SUITES: Readonly<Record<KeyExportFormat, readonly SuiteName[
 
 export const exportFormatsOf = (suite: SuiteName): readonly KeyExportFormat[] =>
   KEY_EXPORT_FORMATS.filter((format) => FORMAT_SUITES[format].includes(suite));
+
+/**
+ * For each export format, the message formats that its tool can verify. Each value is a prefix of
+ * the format names in a key's rules.
+ */
+const MESSAGE_FORMAT_PREFIXES: Readonly<Partial<Record<KeyExportFormat, string>>> = {
+  ssh: 'ssh',
+  minisign: 'minisign',
+  signify: 'raw',
+  jwks: 'jws',
+  ethereum: 'eth',
+  solana: 'sol-tx',
+};
+
+/** Whether a key's rules allow any signature that the tool of an export format could verify. */
+export function rulesPermitExport(
+  allow: readonly (FormatRule | string)[],
+  format: KeyExportFormat,
+): boolean {
+  const prefix = MESSAGE_FORMAT_PREFIXES[format];
+  if (prefix === undefined) return true;
+  return allow
+    .map((rule) => splitRule(rule))
+    .some((rule) => rule.form.startsWith(prefix) || covers(rule, prefix));
+}

@@ -20,26 +20,12 @@ import { type DerivationPath, formatPath, parsePath } from '../../threshold/deri
 import { isEcdsaSuite } from '../../threshold/suite-names.ts';
 import { MAX_PATH_INDEX } from '../../threshold/suite-sizes.ts';
 import type { Suite } from '../../threshold/types.ts';
-import { covers } from '../policy/formats/limits.ts';
 import { allowsPath } from '../policy/formats/path-limit.ts';
 import type { KeyExportFormat, KeyInfo } from '../types.ts';
-import { exportFormatsOf, FORMAT_SUITES } from './export-formats.ts';
+import { exportFormatsOf, FORMAT_SUITES, rulesPermitExport } from './export-formats.ts';
 import { ethereumAddress, publicPem, sshPublicKey } from './public-formats.ts';
 
 type PublicKey = Pick<KeyInfo, 'name' | 'suite' | 'keyId' | 'groupKey' | 'allow'>;
-
-/**
- * For each export format, the message formats that its tool can verify. Each value is a prefix of
- * the format names in a key's rules.
- */
-const MESSAGE_FORMAT_PREFIXES: Readonly<Partial<Record<KeyExportFormat, string>>> = {
-  ssh: 'ssh',
-  minisign: 'minisign',
-  signify: 'raw',
-  jwks: 'jws',
-  ethereum: 'eth',
-  solana: 'sol-tx',
-};
 
 /** bzzz creates no signature files with derived keys, and a public key package has the root's shares. */
 const ROOT_FORMATS: readonly KeyExportFormat[] = ['ssh', 'minisign', 'signify', 'zf-json'];
@@ -72,11 +58,7 @@ export function exportPublicKey(
   const pathText = path ?? (format === 'descriptor' ? DESCRIPTOR_PATH : undefined);
   const steps = pathText === undefined ? [] : parsePath(key.suite, pathText);
   checkOptions(key, format, steps, network);
-  const prefix = MESSAGE_FORMAT_PREFIXES[format];
-  if (
-    prefix !== undefined &&
-    key.allow?.every((rule) => !rule.form.startsWith(prefix) && !covers(rule, prefix))
-  ) {
+  if (key.allow !== undefined && !rulesPermitExport(key.allow, format)) {
     throw new BzzzError(
       'NOT_SUPPORTED',
       `key ${key.name} is not allowed to create ${format} signatures`,

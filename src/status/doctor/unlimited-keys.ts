@@ -9,8 +9,7 @@ import type { AccessList } from '../../access/types.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { TOKEN_FUNCTIONS } from '../../formats/ethereum/token-call.ts';
 import { restricts } from '../../mpc/policy/formats/amount-limits.ts';
-import { ANY, approvalsOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
-import { covers } from '../../mpc/policy/formats/limits.ts';
+import { ANY, approvalsOf, covers, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { parseRule } from '../../mpc/policy/formats/rule-text.ts';
 import type { FormatRule, KeyInfo } from '../../mpc/types.ts';
 

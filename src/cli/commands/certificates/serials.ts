@@ -14,6 +14,7 @@ import {
   type SignedCertificate,
   signatureProblem,
 } from '../../../ca/x509/pem.ts';
+import { serialGroups, visibleSerial } from '../../../ca/x509/serial-text.ts';
 import { caPublicKey, isX509Key, type X509Key } from '../../../ca/x509/templates.ts';
 import type { Target } from '../../../client/certificates/revoker.ts';
 import { DerReader, derInteger, TAG } from '../../../formats/der.ts';
@@ -50,17 +51,15 @@ const MAX_GROUP_DIGITS = 8;
 function parseSerial(text: string, warnings: string[]): Uint8Array {
   const invalid = (hint: string): BzzzError =>
     new BzzzError('BAD_USAGE', `invalid value ${JSON.stringify(text)} for --serial`, { hint });
-  // Text that is copied from the Windows certificate dialog starts with an invisible character.
-  const typed = text.replaceAll(/\p{Cf}/gu, '').trim();
-  const groups = typed.replace(/^(?:serial=)?(?:0x)?/i, '').split(/[:\s]+/);
-  if (!/^[\da-f]+$/i.test(groups.join(''))) {
+  const typed = visibleSerial(text);
+  const parts = serialGroups(text);
+  if (parts === undefined) {
     throw invalid('specify the serial number in hex, as printed by `bzzz cert issue`');
   }
-  const parts = groups.filter((group) => group !== '');
   if (parts.length > 1 && parts.some(({ length }) => length > MAX_GROUP_DIGITS)) {
     throw invalid('separate several serial numbers with commas');
   }
-  const value = BigInt(`0x${parts.map((group) => group.padStart(2, '0')).join('')}`);
+  const value = BigInt(`0x${parts.join('')}`);
   if (isOwnFormat(value)) return integerBytes(value);
   const mayBeDecimal = /^\d+$/.test(typed);
   if (mayBeDecimal && isOwnFormat(BigInt(typed))) {

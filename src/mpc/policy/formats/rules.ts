@@ -8,8 +8,8 @@
 import type { ParsedMessage } from '../../../formats/types.ts';
 import { DEFAULT_SUITE } from '../../../threshold/suite-names.ts';
 import type { FormatRule, KeyInfo } from '../../types.ts';
-import { hasApprovers, type SigningAt, textsOf, valuesOf } from './limit.ts';
-import { COMMON_LIMITS, covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
+import { covers, hasApprovers, type SigningAt, textsOf, valuesOf } from './limit.ts';
+import { COMMON_LIMITS, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 /**
  * Advice for a refused raw message. The output of `sha256sum` is never mistaken for a structured

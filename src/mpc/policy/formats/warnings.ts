@@ -6,8 +6,8 @@
  */
 import type { SuiteName } from '../../../threshold/suite-names.ts';
 import type { FormatRule, Guard } from '../../types.ts';
-import { ANY, valuesOf } from './limit.ts';
-import { covers, FORMAT_WARNINGS, limitOf } from './limits.ts';
+import { ANY, covers, valuesOf } from './limit.ts';
+import { FORMAT_WARNINGS, limitOf } from './limits.ts';
 import { impliesEveryPath } from './path-limit.ts';
 import { ruleText } from './rule-text.ts';
 import { isAcmeRule } from './x509-limits.ts';
