@@ -5,12 +5,14 @@
  * Locks are taken in the order of the holders, which rules out a deadlock.
  * @module
  */
+
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import { type PeerSpeed, slowLast } from '../../base/slow-peers.ts';
 import type { TagSupport } from '../../base/tags.ts';
+import { majority } from '../../roster/entry.ts';
 import type { KeyInfo } from '../types.ts';
 import type { Entry } from './ledger.ts';
 import { LEASE_MS, type Periods, type Replica } from './replica.ts';
@@ -45,9 +47,6 @@ const ROUND_ENTRIES = PAGE_ENTRIES / 2;
 const MAX_PAGES = (2 * LIMITS.ledgerEntries) / PAGE_ENTRIES;
 
 const START: Cursor = { log: '', position: 0 };
-
-export const majorityOf = ({ parties }: Pick<KeyInfo, 'parties'>): number =>
-  Math.floor(parties.length / 2) + 1;
 
 interface Waiting {
   readonly key: KeyInfo;
@@ -170,8 +169,9 @@ export class Rounds {
   /** A rate limit is not worth an outage, so it makes do with the holders that respond. */
   #quorumOf(key: KeyInfo): readonly PeerId[] | undefined {
     const isStrict = this.#name.kind === 'totals';
-    const chosen = (isStrict ? this.#connected(key) : this.working(key)).slice(0, majorityOf(key));
-    if (isStrict && chosen.length < majorityOf(key)) return undefined;
+    const need = majority(key.parties.length);
+    const chosen = (isStrict ? this.#connected(key) : this.working(key)).slice(0, need);
+    if (isStrict && chosen.length < need) return undefined;
     return key.parties.map(({ peerId }) => peerId).filter((peer) => chosen.includes(peer));
   }
 

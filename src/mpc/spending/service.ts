@@ -3,6 +3,7 @@
  * and its guarantees.
  * @module
  */
+
 import type { AccessLists } from '../../access/replication/service.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -10,6 +11,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { memoizeLast } from '../../base/memoize.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, KeyValue } from '../../base/ports.ts';
+import { majority } from '../../roster/entry.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { isEphemeral } from '../keys/delegates.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
@@ -21,7 +23,7 @@ import type { KeyInfo } from '../types.ts';
 import { Capacity } from './capacity.ts';
 import type { Entry, Excess, Plan } from './ledger.ts';
 import { otherRules, type Periods, Replica } from './replica.ts';
-import { majorityOf, type RoundDeps, Rounds } from './rounds.ts';
+import { type RoundDeps, Rounds } from './rounds.ts';
 import { type LedgerKind, readRpc, writeRpc } from './wire.ts';
 
 interface Deps extends RoundDeps {
@@ -341,7 +343,7 @@ export class Spending {
 function noQuorum(key: KeyInfo, rounds: Rounds): BzzzError {
   const working = rounds.working(key);
   const missing = key.parties.map(({ peerId }) => peerId).filter((one) => !working.includes(one));
-  const [need, have] = [majorityOf(key), working.length];
+  const [need, have] = [majority(key.parties.length), working.length];
   return tooFewHolders(`only ${have} of ${need} required holders can count the payment`, {
     why: [
       `key ${key.name} has a total, which a majority of its holders must count`,
