@@ -33,17 +33,19 @@ if (!signPayment || !new RegExp(`^\\d+(\\.\\d{1,${decimals}})?$`).test(amount) |
   console.error(USAGE);
   process.exit(2);
 }
-const payment = { customer, to, amount: parseUnits(amount, decimals), ...chainState() };
 
-const keys = JSON.parse(readFileSync('keys.json', 'utf8'));
-const bzzz = connect({ tokens: await readTokens('shop.login') });
+let bzzz;
 try {
+  const payment = { customer, to, amount: parseUnits(amount, decimals), ...chainState() };
+  const keys = JSON.parse(readFileSync('keys.json', 'utf8'));
+  bzzz = connect({ tokens: await readTokens('shop.login') });
   console.log(await signPayment(bzzz, keys[chain], payment));
 } catch (error) {
-  if (error.code !== 'REFUSED_BY_POLICY') throw error;
   // viem adds several lines to `message`.
-  console.error(`refused: ${error.shortMessage ?? error.message}`);
+  const message = error.shortMessage ?? error.message;
+  if (error.code === 'REFUSED_BY_POLICY') console.error(`refused: ${message}`);
+  else console.error(`error: ${message}${error.code ? ` (${error.code})` : ''}`);
   process.exitCode = 1;
 } finally {
-  await bzzz.close();
+  await bzzz?.close();
 }
