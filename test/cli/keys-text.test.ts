@@ -36,6 +36,15 @@ it('a key that only this host has retired is stopped, and can be started again',
   expect(keyText(context, { ...KEY, status: 'retired' }, ALL)).toMatch(/^status +retired$/m);
 });
 
+it("each rule is followed by what remains of its totals, also a user's", () => {
+  const rule = 'eth-tx:total=1ether/24h';
+  const total = { rule, limit: 'total=1ether/24h', spent: '1', remaining: '1', text: '0.4 ether' };
+  const totals = [total, { ...total, user: 'shop', text: '0.9 ether' }];
+  expect(keyText(context, { ...KEY, allow: [rule], totals }, ALL).replaceAll(/ +/g, ' ')).toContain(
+    `may sign ${rule}\n remaining 0.4 ether\nmay sign ${rule} (user shop)\n remaining 0.9 ether\n`,
+  );
+});
+
 it('the list shows rules, guards and CAs after the columns that scripts read', () => {
   const ca: KeyView = { ...KEY, ca: { kind: 'ssh' }, allow: ['ssh-cert:principal=deploy'] };
   const guarded: KeyView = { ...KEY, allow: ['jws:aud=wiki'], guard: { approvals: 2 } };

@@ -267,10 +267,17 @@ describe.skipIf(lacksRuntimes())('an application', () => {
       const review = await decide(steps('shop:review'), payment);
       expect(review).toContain((await addressesOf(43))[chain]);
       expect(review).toContain(` ${amount}`);
+      expect(review).toContain('waits because no rule allows it with fewer approvals');
       const signed = await payment;
       // A person takes longer than a blockhash lasts.
       chains.solana.expireBlockhash();
       expect(await execute(chain, signed)).toBe(100n * SMALL[chain]);
+    });
+
+    it('reports an invalid recipient in one line', async () => {
+      const command = (await smallPayment(chain, 42)).replace(`"$(to ${chain})"`, 'nobody');
+      const { code, stderr } = await attempt(command);
+      expect([code, stderr]).toEqual([1, expect.stringMatching(/^error: .+\n$/)]);
     });
 
     it('refuses the payment that would exceed the total', async () => {
@@ -283,6 +290,12 @@ describe.skipIf(lacksRuntimes())('an application', () => {
   it('prints the refusal that the example shows', async () => {
     const { stderr } = await attempt(commandFor('ethereum', steps('shop:refused')));
     expect(stderr.trim()).toBe(guide('shop:refused').split('\n')[1]);
+  });
+
+  it('shows what remains of a total', async () => {
+    expect(await shell('bzzz --token-file shop.login key show wallet-ethereum')).toMatch(
+      /^ +remaining +3\.99937 ether/m,
+    );
   });
 
   describe("the guide's program", () => {

@@ -19,6 +19,8 @@ export interface ApprovalView
   readonly messageHash: string;
   readonly messageSize: number;
   readonly what: Review['what'];
+  /** Reported by the requesting host, and not verified. */
+  readonly cause?: Review['view']['cause'];
 }
 
 export type ShownSession = SessionResponse & { readonly approval?: ApprovalView };
@@ -71,6 +73,7 @@ export function reviewedSession(
     path: session.path,
     messageSize: review.message?.length ?? 0,
     what: review.what,
+    cause: review.view.cause,
     meta,
   } as const;
   return { ...session, approval };

@@ -606,6 +606,7 @@ export interface NodeRoutes {
       key: { name: string; keyId: string; suite: Suite; groupKey: string };
       state: 'waiting' | 'approved' | 'denied' | 'cancelled' | 'expired';
       needs: number;
+      cause?: 'rule' | 'total';
       waitingFor: string[];
       decisions?: Decision[];
       createdAt: string;
@@ -625,6 +626,7 @@ export interface NodeRoutes {
       key: { name: string; keyId: string; suite: Suite; groupKey: string };
       state: 'waiting' | 'approved' | 'denied' | 'cancelled' | 'expired';
       needs: number;
+      cause?: 'rule' | 'total';
       waitingFor: string[];
       decisions?: Decision[];
       createdAt: string;
@@ -640,6 +642,7 @@ export interface NodeRoutes {
       key: { name: string; keyId: string; suite: Suite; groupKey: string };
       state: 'waiting' | 'approved' | 'denied' | 'cancelled' | 'expired';
       needs: number;
+      cause?: 'rule' | 'total';
       waitingFor: string[];
       decisions?: Decision[];
       createdAt: string;

@@ -55,6 +55,10 @@ export const pendingRequest = z.object({
   key,
   state: z.enum(['waiting', 'approved', 'denied', 'cancelled', 'expired']),
   needs: count.meta({ description: 'Number of approvals still needed' }),
+  cause: z.enum(['rule', 'total']).optional().meta({
+    description:
+      'Why the request needs more approvals than the guard requires: the rules that ask for fewer do not allow it, or it would exceed their totals',
+  }),
   waitingFor: z.array(name).meta({ description: 'Users who can still approve' }),
   decisions: z.array(decision).max(ACCESS_LIMITS.approvals).optional(),
   createdAt: z.iso.datetime(),

@@ -41,6 +41,8 @@ export type CollectApprovals = (pending: {
   readonly request: Verified<UserRequest>;
   /** The number of approvals to collect. */
   readonly needs: number;
+  /** Whether a total has refused the request with fewer approvals. */
+  readonly isOverTotal?: boolean | undefined;
   /** Absent for a decryption. */
   readonly content?: SigningRequest;
   /** On the monotonic clock. */
@@ -147,9 +149,11 @@ export async function completeEvidence(
   request: KeyRequest,
   {
     collectApprovals,
+    isOverTotal,
     deadline,
     signal,
   }: Pick<GuardedCall, 'collectApprovals'> & {
+    readonly isOverTotal?: boolean;
     readonly deadline: number;
     readonly signal: AbortSignal;
   },
@@ -165,6 +169,7 @@ export async function completeEvidence(
     key,
     request: evidence.request,
     needs,
+    isOverTotal,
     ...content,
     recheck,
     deadline,

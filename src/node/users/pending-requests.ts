@@ -208,6 +208,9 @@ export class PendingRequests {
       key,
       state: 'waiting',
       needs: 0,
+      ...(need.needs > (need.key.guard?.approvals ?? 0) && {
+        cause: need.isOverTotal ? 'total' : 'rule',
+      }),
       waitingFor: [],
       createdAt: isoTime(clock.wallMs()),
       deadline: isoTime(clock.wallMs() + need.deadline - clock.now()),

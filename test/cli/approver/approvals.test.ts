@@ -11,6 +11,7 @@ import { encode } from '../../../src/base/codec.ts';
 import { type BzzzError, toBzzzError } from '../../../src/base/errors.ts';
 import { encodeSshSig } from '../../../src/base/ssh-signature.ts';
 import { reviewedSession } from '../../../src/cli/approver/session-view.ts';
+import { signingText } from '../../../src/cli/commands/texts/sessions-text.ts';
 import {
   type ApprovalHost,
   approveRequest,
@@ -436,4 +437,17 @@ describe('a lying host', () => {
     const deny = { ...view, key, id: pendingId(CLUSTER, request, key), state: 'denied' };
     await expect(denyRequest(await find('bob', { deny }), '')).rejects.toThrow('another request');
   });
+});
+
+it.each([
+  [{ needs: 2 }, undefined],
+  [{ needs: 3 }, 'no rule allows it with fewer approvals'],
+  [{ needs: 3, isOverTotal: true }, 'it would exceed a total with fewer approvals'],
+])('says why a request with %o waits', async (more, cause) => {
+  const { requests, find } = setUp();
+  const { need } = await setUp().request();
+  void requests.collect({ ...need, ...more });
+  const { approval } = reviewedSession(await reviewRequest(await find('bob')));
+  const text = signingText(approval, () => 'attic');
+  expect(/waits because (.*) \(reported by attic\)/.exec(text)?.[1]).toBe(cause);
 });

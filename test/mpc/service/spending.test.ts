@@ -119,11 +119,11 @@ it('asks for approval above a limit or a total, unless the payment cannot be sig
     const subject = { action: 'sign', key, messageHash: sha256(message) } as const;
     return { key, message, fresh: false, ...signedFor(a, subject, { approvers }) };
   };
-  const asked: number[] = [];
+  const asked: unknown[] = [];
   const ask = (serial: number, units: number) => {
     const { evidence, ...call } = signed(serial, units, ['ann']);
-    const collectApprovals = async () => {
-      asked.push(serial);
+    const collectApprovals = async (pending: { readonly isOverTotal?: boolean | undefined }) => {
+      asked.push([serial, pending.isOverTotal]);
       return evidence.approvals;
     };
     const request = { ...call, evidence: { ...evidence, approvals: [] }, collectApprovals };
@@ -131,7 +131,10 @@ it('asks for approval above a limit or a total, unless the payment cannot be sig
   };
   const outcomes = [await ask(1, 2), await ask(2, 5), await ask(3, 2), await ask(4, 4)];
   expect(outcomes).toEqual(['signed', 'signed', 'signed', 'total']);
-  expect(asked).toEqual([2, 3]);
+  expect(asked).toEqual([
+    [2, false],
+    [3, true],
+  ]);
   expect(await remaining(b)).toEqual([1, 3]);
   expect(await propose(a, b, plan(a, signed(5, 3, [])).body)).toBe('approver');
   await expect(a.party.changeRules({ key, guard: null }, forever())).rejects.toThrow(

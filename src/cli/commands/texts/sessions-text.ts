@@ -111,9 +111,18 @@ export const sessionsText = (
     }),
   ].join('');
 
+const CAUSES = {
+  rule: 'no rule allows it with fewer approvals',
+  total: 'it would exceed a total with fewer approvals',
+} as const;
+
+const causeText = ({ cause, requester }: ApprovalView, nameOf: NameLookup): string | undefined =>
+  cause && `${CAUSES[cause]} (reported by ${nameOf(requester)})`;
+
 /** Shows who requests a signature or a decryption, and a summary of the request. */
 export function signingText(approval: ApprovalView, nameOf: NameLookup): string {
   const { key, requester, messageSize, messageHash, what, meta, requestedBy } = approval;
+  const cause = causeText(approval, nameOf);
   return (
     `  key ${visible(key)}, requested by ${requesterText(requestedBy && visible(requestedBy), nameOf(requester))}\n` +
     `  ${visible(what.text)}\n` +
@@ -122,6 +131,7 @@ export function signingText(approval: ApprovalView, nameOf: NameLookup): string 
     (what.form === 'raw' || what.form === 'decrypt'
       ? ''
       : `  message of ${counted(messageSize, 'byte')}, SHA-256 ${messageHash}\n`) +
+    (cause === undefined ? '' : `  waits because ${cause}\n`) +
     metaLine(meta)
   );
 }
@@ -169,6 +179,7 @@ export const sessionText = (
     ...row('requested by', s.requestedBy && visible(callerText(s.requestedBy, 'reported'))),
     ...row('meta', s.meta && `requester's note, unverified: ${metaText(s.meta)}`),
     ...row('waiting for', isWaiting(s) ? waitedFor(s, nameOf) : undefined),
+    ...row('because', s.approval && causeText(s.approval, nameOf)),
     ...(s.decisions ?? []).map((one) => [`${one.state} by`, approverText(one, nameOf)] as const),
     ...refusalTexts(s, nameOf).map((text) => ['refused', text] as const),
     ...row('approval', s.approval?.state),
