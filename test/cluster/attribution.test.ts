@@ -188,7 +188,7 @@ it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', as
   await admin.getByLabel('Search users').fill('secrets');
   await admin.getByRole('link', { name: 'former' }).waitFor({ state: 'detached' });
   await follow(admin, 'ada');
-  await admin.getByText('for ada (verified)').waitFor();
+  await admin.getByText('for ada (verified)').first().waitFor();
   await admin.close();
 
   const ada = await openUi(browser, 'ada');
