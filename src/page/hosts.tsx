@@ -43,6 +43,7 @@ function factsOf(host: Host, overview: Overview, isLost: boolean): readonly stri
   const { hosts, leader, version, at } = overview;
   const { peerId, self, state, role, voter, address, rttMs, lastSeen } = host;
   const leads = leader !== null && leader.peerId === peerId;
+  const seen = lastSeen === null ? 'not seen yet' : `last seen ${ago(lastSeen, at)}`;
   return [
     self ? 'this host' : (address ?? ''),
     leads ? (isLost ? 'was leader' : `leader for ${span(leader.since, at)}`) : '',
@@ -51,7 +52,7 @@ function factsOf(host: Host, overview: Overview, isLost: boolean): readonly stri
     role === 'persistent' ? '' : role,
     host.version === null || host.version === version ? '' : `version ${host.version}`,
     rttMs === null || isLost ? '' : `${rttMs.toFixed(1)} ms round trip`,
-    state === 'ready' ? '' : lastSeen === null ? 'not seen yet' : `last seen ${ago(lastSeen, at)}`,
+    state === 'ready' || self ? '' : seen,
     state === 'away' ? 'run bzzz doctor on that host to diagnose' : '',
     neededText(host.neededFor),
   ].filter((fact) => fact !== '');
@@ -75,7 +76,7 @@ export function Hosts({ title, overview, nameOf, offline, toggle }: Props): JSX.
           <span class="state warn">No leader</span>{' '}
           {whyNoLeader && (
             <small>
-              <TextWithCode of={whyNoLeader.text} />
+              <TextWithCode of={whyNoLeader.text.replace(/^no leader /, '')} />
             </small>
           )}
         </p>

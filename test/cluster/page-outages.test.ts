@@ -180,12 +180,9 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
       await card(page, 'Hosts').getByText('No leader', { exact: true }).waitFor();
       await textOf(page.locator('header')).toContain('1 key cannot sign');
       expect(await page.locator('main').innerText()).not.toMatch(/signing (still )?works/i);
-      await until('the page gives the reason that `status` gives', async () => {
-        const { stdout } = await cluster.founder.cli(['status']);
-        const hosts = await card(page, 'Hosts').innerText();
-        const reason = /No leader ([^:\n]+)/.exec(hosts)?.[1];
-        return reason !== undefined && stdout.replace(/\s+/g, ' ').includes(reason);
-      });
+      const reason = 'only 1 of the 2 voters required for a quorum is connected';
+      await textOf(card(page, 'Hosts')).toContain(reason);
+      expect((await cluster.founder.cli(['status'])).stdout.replace(/\s+/g, ' ')).toContain(reason);
       await inspectView('two-stopped', page);
       await go(page, '#/hosts/n1');
       await textOf(card(page, 'Details')).toContain('1 of its keys cannot sign');
@@ -243,7 +240,7 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
       await page.getByText('Connection lost').waitFor();
       await textOf(page.locator('body')).toContain('The daemon is not running');
       await go(page, '#/users');
-      await page.locator('.loading').waitFor({ state: 'detached' });
+      await page.getByText(/^Error: /).waitFor();
       expect(await page.locator('body').innerText()).not.toContain('no such file');
     });
   });
