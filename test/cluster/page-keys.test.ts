@@ -41,8 +41,10 @@ const GUARDED = {
 };
 const PATH = 'm/0/7';
 const CA_URL = 'https://ca.lab:4750';
-/** A page of the inventory has 2,000 rows. */
-const CERTIFICATES = 2_100;
+const CERTIFICATES = 30;
+/** The real certificates on each page of the inventory, which has 2,000 rows. */
+const PER_PAGE = 10;
+const FILLERS = 2_000 - PER_PAGE;
 const WAIT = { timeout: 60_000 };
 
 let cluster: Cluster;
@@ -385,6 +387,21 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
         .sort((a, b) => a.until.localeCompare(b.until))
         .map(({ names }) => names.join(', '));
     }
+    /** Signing thousands would take minutes, so long-lived copies fill the daemon's short pages. */
+    const padPages = (page: Page) =>
+      page.route(/\/v1\/ca\/\w+\/certificates/, async (route) => {
+        const url = `${route.request().url()}&limit=${PER_PAGE}`;
+        const real: CertificatePage = await (await route.fetch({ url })).json();
+        const model = real.entries.find(({ names }) => names[0]?.startsWith('web-'));
+        const until = new Date(Date.now() + 50 * 86_400_000).toISOString();
+        const fillers = Array.from({ length: model ? FILLERS : 0 }, (_, i) => ({
+          ...model,
+          serial: (0x1000 + i).toString(16),
+          names: ['filler.lab'],
+          until,
+        }));
+        await route.fulfill({ json: { ...real, entries: [...fillers, ...real.entries] } });
+      });
     async function showAll(part: Locator): Promise<void> {
       const more = part.getByRole('button', { name: 'Show more' });
       while (await more.isVisible()) await more.click();
@@ -403,29 +420,26 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
       const { serial } = await issue('revoked.lab', 2);
       await founder.json(['cert', 'revoke', '--ca', 'fleet', '--serial', serial]);
       await issue('first.lab', 1);
-      const numbers = Array.from({ length: CERTIFICATES - 2 }, (_, i) => i).values();
-      const worker = async (): Promise<void> => {
-        for (const i of numbers) await issue(`web-${i}.lab`, i % 10 === 0 ? 10 : 60);
-      };
-      await Promise.all(Array.from({ length: 16 }, worker));
+      for (let i = 0; i < CERTIFICATES - 2; i++) await issue(`web-${i}.lab`, i % 4 === 0 ? 10 : 60);
+      await padPages(owner);
     }, 900_000);
 
     it('lists those that expire soon as `cert ls --expiring` does', async () => {
       await go(owner, href('certificates', 'fleet'));
       const inventory = card(owner, 'Inventory');
-      await shows(inventory).toContain(`of ${CERTIFICATES} certificates`);
+      await shows(inventory).toMatch(/of 6,?000 certificates/);
       expect((await namesIn(inventory)).slice(0, 2)).toEqual(['first.lab', 'revoked.lab']);
       await inventory.getByRole('combobox').selectOption('Expiring within 14 days');
       const expected = await expiring('--ca', 'fleet');
-      expect(expected).toHaveLength(211);
-      await shows(inventory).toContain('211 certificates');
+      expect(expected).toHaveLength(8);
+      await shows(inventory).toContain('8 certificates found');
       await showAll(inventory);
       expect((await namesIn(inventory)).sort()).toEqual(expected.sort());
     });
 
     it('finds a serial number in each spelling, beyond the first page', async () => {
       const route = '/v1/ca/fleet/certificates';
-      const { next } = await cluster.founder.get<CertificatePage>(route);
+      const { next } = await cluster.founder.get<CertificatePage>(`${route}?limit=${PER_PAGE}`);
       const { entries } = await cluster.founder.get<CertificatePage>(`${route}?after=${next}`);
       const { serial, names } = entries[0]!;
       await go(owner, href('certificates', 'fleet'));
