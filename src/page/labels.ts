@@ -62,12 +62,6 @@ export function signedInText(caller: string): string {
   return `Signed in ${caller.startsWith('token ') ? 'with' : 'as'} ${callerText(caller)}`;
 }
 
-/** Whether a user sees only some keys and files. */
-export const isLimited = (user: User | null): boolean =>
-  user !== null && !mayOperate(user) && !user.may.includes('read');
-
-const mayOperate = ({ admin, may }: User): boolean => admin || may.includes('operate');
-
 export type Authority = Routes['GET /v1/ca']['result'][number];
 
 /** Names the most urgent problem of a certificate authority. */
