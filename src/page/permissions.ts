@@ -42,7 +42,7 @@ export function may({ user, caller }: Omit<Viewer, 'keys'>, ability: Ability): b
   if (['read', 'keys', 'files', 'records'].includes(ability)) return true;
   if (ability === 'tokens') return caller?.isOwner === true;
   if (!caller?.name.startsWith('token ')) return ability !== 'replace' || caller?.isOwner === true;
-  // A daemon of release 0.7 does not report a token's scopes, so its answer has to tell.
+  // If the daemon does not report the token's scopes, only a request can tell.
   return caller.scopes?.includes(ability === 'replace' ? 'replace' : 'operate') ?? true;
 }
 
