@@ -1,12 +1,13 @@
 /**
  * Runs the benchmarks behind docs/performance.md, each in its own process: `npm run bench -- all`. The
- * options keep the whole run to about 20 minutes. Run a program by itself for more samples.
+ * options keep the whole run to about 25 minutes. Run a program by itself for more samples.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
 for (const [program = '', ...options] of [
   ['peers.ts'],
+  ['throughput.ts', '--only', 'transit,batch,ecdsa,library,put'],
   ['failover.ts', '--only', 'kill,stop,term,etcd', '--kills', '10'],
   ['users.ts', '--users', '20', '--runs', '300', '--commands', '11'],
   ['acme.ts', '--certificates', '1000'],

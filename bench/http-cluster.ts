@@ -33,8 +33,7 @@ export class HttpCluster implements AsyncDisposable {
     const cluster = await Cluster.start(size, {}, undefined, program);
     const side = cleanup.use(new HttpCluster(name, cluster));
     for (const { name, suite } of keys) {
-      const key = { name, suite, threshold: 2, parties: 3, limits: { perMinute: 60_000 } };
-      await side.cluster.founder.post('/v1/keys', key);
+      await side.cluster.founder.post('/v1/keys', { name, suite, threshold: 2, parties: 3 });
       if (suite === 'tdh2') side.#may.push(`decrypt:${name}`);
     }
     for (const node of side.cluster.nodes) {

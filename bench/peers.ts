@@ -3,8 +3,8 @@
  * is warmed up. All sides get JSON requests over HTTP and take turns, and every result is checked.
  *
  * - Vault Transit: `sign-ed25519`, `sign-p256` and `decrypt`, with 2-of-3 keys.
- * - etcd: `put-256`, `put-64k` and `put-16` (16 in flight) wait for a majority, and `get` reads
- *   another host's replica.
+ * - etcd: `put-256`, `put-64k` and `put-16` (16 in flight) wait for a majority, and `get` is a
+ *   linearizable read on another host.
  *
  * Each ratio is the median over the rounds of bzzz's time divided by the reference's, so lower is
  * better. CPU time is per request, summed over all processes, and includes their idle work. A
@@ -199,7 +199,7 @@ async function compareWithEtcd(ours: readonly HttpCluster[]): Promise<void> {
       name: 'etcd',
       processes: () => etcd.nodes,
       put: (name, value) => leader.set(name, value),
-      get: (name) => follower.get(name),
+      get: (name) => follower.get(name, { consistent: true }),
     };
     const sides = [...ours, reference];
     const [small, large] = [randomValues(256), randomValues(65_536)];

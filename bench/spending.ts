@@ -15,7 +15,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { getAddressEncoder } from '@solana/kit';
-import { Psbt } from 'bitcoinjs-lib';
 import { taprootSigner } from '../src/client/wallets/bitcoin.ts';
 import { solanaSigner } from '../src/client/wallets/solana.ts';
 import { connect, readTokens } from '../src/daemon/connector.ts';
@@ -33,6 +32,7 @@ import { Users } from '../test/support/users.ts';
 import { cpuOf } from './cpu.ts';
 import { interleave } from './interleave.ts';
 import { someOf, wholeNumberReader } from './options.ts';
+import { unsignedPsbt } from './psbt.ts';
 import { mean, ratioOfMeans, report, round, timed } from './stats.ts';
 
 const { values } = parseArgs({
@@ -73,14 +73,7 @@ async function pay(client: Client, key: string): Promise<void> {
 async function spend(client: Client, inputs: number): Promise<void> {
   const paths = Array.from({ length: inputs }, (_, i) => pathOf(i));
   const signers = await Promise.all(paths.map((path) => taprootSigner(client, 'coins', path)));
-  const psbt = new Psbt();
-  for (const { output: script, tapInternalKey } of signers) {
-    const witnessUtxo = { script, value: 2_000n };
-    psbt.addInput({ hash: randomBytes(32), index: 0, witnessUtxo, tapInternalKey });
-  }
-  const script = Uint8Array.of(0, 20, ...randomBytes(20));
-  psbt.addOutput({ script, value: BigInt(inputs) * 2_000n - 500n });
-  await signers[0]?.signPsbt(psbt, { paths: paths.map(({ path }) => path) });
+  await signers[0]?.signPsbt(unsignedPsbt(signers), { paths: paths.map(({ path }) => path) });
 }
 
 /** Runs `calls` of each work in a turn, `atOnce` at a time, and reports the CPU time of one. */

@@ -11,7 +11,7 @@ const BENCHMARKS: Subcommands<unknown> = {
 
 Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark and its options.`,
   choices: {
-    all: { summary: 'The figures of docs/performance.md, in about 20 minutes' },
+    all: { summary: 'The figures of docs/performance.md, in about 25 minutes' },
     acme: { summary: "An ACME order with lego, against Caddy's ACME server" },
     agent: { summary: "Git signing and SSH login, against OpenSSH's agent" },
     'anti-entropy': { summary: 'Traffic of a join and of a pass over the stored records' },
@@ -30,6 +30,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     'failover-at-rest': { summary: 'Leader failover in an idle cluster' },
     'false-refusals': { summary: 'How often harmless raw messages are refused' },
     'faulty-member': { summary: 'Signing rate while one member misuses every protocol' },
+    features: { summary: 'Every feature through the HTTP API, the library and the command' },
     'file-load': { summary: 'Consistent against stale reads, and ten minutes of writes' },
     fleet: { summary: 'Costs after 20,000 and 200,000 writes of heartbeats, against etcd' },
     growth: { summary: 'Signing and key generation with up to ten holders' },
