@@ -16,7 +16,7 @@ const TIERS = ['quick', 'ci', 'release', 'soak'] as const;
 export type Tier = (typeof TIERS)[number];
 
 /** The most minutes that the files of a tier may cost in total. See {@link costOf}. */
-export const BUDGETS = { quick: 3, ci: 36, release: 110 } as const;
+export const BUDGETS = { quick: 3, ci: 36, release: 115 } as const;
 
 /** A file that takes longer than either limit, in seconds, is left to the ci tier. */
 const QUICK_FILE = { cpu: 2, wall: 5 };
