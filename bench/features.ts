@@ -62,6 +62,8 @@ const KEYS = [
 ];
 /** The most requests in one `POST /v1/batch`. */
 const BATCH = 64;
+/** The concurrent writes that fill a directory. */
+const FILL = 500;
 
 /** Returns a random number between `size` and one and a half times as much. */
 const about = (size: number): number => randomInt(size, Math.ceil(1.5 * size) + 1);
@@ -195,8 +197,10 @@ async function readLines(lines: AsyncIterable<string>, count: number): Promise<v
 async function directories(): Promise<void> {
   for (const count of [5, 1_500 * scale].map(about)) {
     const path = `directory/${count}`;
-    const slowly = { timeoutMs: 600_000 };
-    await Promise.all(times(count, (i) => library.put(`${path}/${i}`, randomUUID(), slowly)));
+    for (let first = 0; first < count; first += FILL) {
+      const put = (i: number) => library.put(`${path}/${first + i}`, randomUUID());
+      await Promise.all(times(Math.min(FILL, count - first), put));
+    }
     await measure(`list, ${count} values`, {
       async http() {
         type Page = { response: { data: { next: string | null } } };
