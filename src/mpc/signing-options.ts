@@ -4,10 +4,8 @@
  * @module
  */
 
-import { z } from 'zod';
 import { toHex } from '../base/bytes.ts';
-import { field } from '../base/codec.ts';
-import { ECDSA_HASHES, type EcdsaHash } from '../formats/types.ts';
+import type { EcdsaHash } from '../formats/types.ts';
 import { formatPath } from '../threshold/derivation/path.ts';
 import {
   isDerivationSuite,
@@ -15,19 +13,7 @@ import {
   isFrostSuite,
   type SuiteName,
 } from '../threshold/suite-names.ts';
-import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../threshold/suite-sizes.ts';
 import type { SigningOptions, WireOptions } from './types.ts';
-
-const steps = z.array(z.int().min(0).max(MAX_PATH_INDEX)).max(MAX_PATH_STEPS);
-
-const merkleRoot: z.ZodType<Uint8Array> = field.bytes(32).or(field.bytes(0));
-
-/** The schemas of {@link WireOptions}. Each request has exactly one encoding. */
-export const wireOptionFields = {
-  ecdsa: z.strictObject({ hash: z.enum(ECDSA_HASHES), path: steps.readonly() }).exactOptional(),
-  frost: z.strictObject({ path: steps.min(1).readonly() }).exactOptional(),
-  taproot: z.strictObject({ path: steps.readonly(), merkleRoot }).exactOptional(),
-};
 
 export const optionsOf = ({ ecdsa, frost, taproot }: WireOptions): SigningOptions => ({
   hash: ecdsa?.hash,

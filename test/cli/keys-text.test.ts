@@ -1,11 +1,7 @@
 /** The text output of `key show` and `key ls`. */
 import { expect, it } from 'vitest';
-import {
-  keysText,
-  keyText,
-  type Names,
-  statusText,
-} from '../../src/cli/commands/texts/keys-text.ts';
+import { keysText, keyText, statusText } from '../../src/cli/commands/texts/keys-text.ts';
+import type { Names } from '../../src/cli/commands/texts/member-names.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { KEY, PEER_A, PEER_B } from '../api/fake-node.ts';

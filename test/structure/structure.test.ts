@@ -170,6 +170,9 @@ describe('the source tree', () => {
 
   it.each([
     ['src/cli/run.ts', ['commander']],
+    ['src/cli/commands/records.ts', ['commander']],
+    ['src/cli/commands/signing/signing.ts', ['commander']],
+    ['src/client/checks/signature.ts', ['multiformats', 'multiformats/bases/base32']],
     [
       'src/cli/commands/signing/verify-file.ts',
       ['@noble/curves/ed25519.js', 'commander', 'multiformats', 'multiformats/bases/base32'],

@@ -17,7 +17,8 @@ import { fetchNames, nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 import { conflictText } from './texts/key-conflicts.ts';
 import { fetchUsageText } from './texts/key-usage.ts';
-import { keyText, memberNames } from './texts/keys-text.ts';
+import { keyText } from './texts/keys-text.ts';
+import { memberNames } from './texts/member-names.ts';
 
 async function show<T>(
   context: Context,

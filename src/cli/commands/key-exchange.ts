@@ -23,7 +23,8 @@ import { failure, writeOutput } from '../terminal/output-file.ts';
 import { readSecretInput, shareFile } from '../terminal/secret-input.ts';
 import { visible } from '../terminal/text.ts';
 import type { PrivateImportOptions } from './key-import.ts';
-import { idsAndNames, keyText, memberNames } from './texts/keys-text.ts';
+import { keyText } from './texts/keys-text.ts';
+import { idsAndNames, memberNames } from './texts/member-names.ts';
 
 /**
  * The size limit for imported files. A key package has a few hundred bytes, and a public key

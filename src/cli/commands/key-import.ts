@@ -20,7 +20,8 @@ import { type NewKeyOptions, newKeyFields, notesOn } from '../terminal/key-optio
 import { askPassphrase } from '../terminal/passphrase-prompt.ts';
 import { readSecretInput } from '../terminal/secret-input.ts';
 import { whileRunning } from './signing/session-progress.ts';
-import { keyText, memberNames } from './texts/keys-text.ts';
+import { keyText } from './texts/keys-text.ts';
+import { memberNames } from './texts/member-names.ts';
 
 /** Leaves room for a chain of certificates beside the key, in UTF-16. */
 const KEY_FILE_BYTES = 262_144;

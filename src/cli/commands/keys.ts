@@ -29,7 +29,8 @@ import { addKeyLifecycle } from './key-lifecycle.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
-import { keysText, keyText, memberNames, newKeyText, redundancyText } from './texts/keys-text.ts';
+import { keysText, keyText, newKeyText, redundancyText } from './texts/keys-text.ts';
+import { memberNames } from './texts/member-names.ts';
 
 interface CreateOptions extends Partial<NewKeyOptions> {
   readonly suite: string;

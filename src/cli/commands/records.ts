@@ -45,7 +45,7 @@ import {
   writingClient,
 } from './content/versions.ts';
 import { unpinPrompt } from './prompts.ts';
-import { idsAndNames, memberNames, type Names } from './texts/keys-text.ts';
+import { idsAndNames, memberNames, type Names } from './texts/member-names.ts';
 
 type Resolved = ResolveResponse & { readonly readers?: readonly string[] };
 

@@ -8,6 +8,7 @@ import { createPublicKey, verify } from 'node:crypto';
 import type { KeyId } from '../../base/brands.ts';
 import { sha256, toBase32 } from '../../base/bytes.ts';
 import { isBadMessage, toBzzzError } from '../../base/errors.ts';
+import { requestIdOf } from '../../mpc/request-id.ts';
 import type { HostChoice } from '../dispatcher.ts';
 import type { Host } from '../host.ts';
 import type { HostClient, LoginState } from '../host-client.ts';
@@ -48,7 +49,10 @@ async function isFromKey(
     purpose: key.purpose,
     messageHash: sha256(message),
   };
-  const expected = (await loadSuites()).expectedFields(key, request, { hash, path });
+  const needsCurves = key.suite !== 'ed25519' || hash !== undefined || path !== undefined;
+  const expected = needsCurves
+    ? (await loadSuites()).expectedFields(key, request, { hash, path })
+    : { publicKey: key.publicKey, requestId: requestIdOf(request) };
   const name = toBase32(Buffer.from(expected.requestId, 'hex'));
   return (
     signed.publicKey === expected.publicKey &&

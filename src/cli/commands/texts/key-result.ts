@@ -9,7 +9,8 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames } from '../../terminal/host-names.ts';
 import { lastChangeText } from './key-notices.ts';
-import { keyText, memberNames } from './keys-text.ts';
+import { keyText } from './keys-text.ts';
+import { memberNames } from './member-names.ts';
 
 export async function printKey(
   context: Context,

@@ -17,14 +17,13 @@ import { needsConversion } from '../../../mpc/policy/removed-rules.ts';
 import { PROTECTION_TEXTS, shareText } from '../../../mpc/redundancy/health-labels.ts';
 import { caLines } from '../../../mpc/review/change.ts';
 import { guardText } from '../../../mpc/review/guard.ts';
-import type { Named } from '../../../roster/reference.ts';
 import { isDecryptionSuite } from '../../../threshold/suite-names.ts';
-import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { membersToShow, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
+import { type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import { appendColumn, clip, fields, table, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
 import { noticeRows } from './key-notices.ts';
+import { idsAndNames, type Names, nameSuffix } from './member-names.ts';
 
 export const limitRows = ({
   limits,
@@ -59,17 +58,8 @@ export const limitRows = ({
 const changeHint = (id: string): string =>
   `configuration change; see \`bzzz session show ${id.slice(0, 16)}\``;
 
-/** The current and former members, by peer id. */
-export type Names = ReadonlyMap<string, Named>;
-
 const isMember = (names: Names, peer: string): boolean =>
   names.has(peer) && !names.get(peer)?.isRemoved;
-
-/** Fetches the member names, except with `--json` or `--quiet`. Never fails. */
-export async function memberNames(context: Context, client: ControlClient): Promise<Names> {
-  const members = await membersToShow(context, client);
-  return new Map(members.map((member) => [member.peerId, member]));
-}
 
 /**
  * Returns the status to display. A key whose retirement still needs other holders' approval is
@@ -259,12 +249,3 @@ export const newKeyText = (k: KeyView): string =>
     ...(k.status === 'pending' ? [['status', k.status] as const] : []),
     ...(k.guardWarnings ?? []).map((warning) => ['warning', visible(warning)] as const),
   ])}Run \`bzzz key show ${k.name}\` for its holders and other details.\n`;
-
-/** Lists ids with their names on one line. */
-export const idsAndNames = (context: Context, peers: readonly string[], names: Names): string =>
-  peers.map((peer) => `${context.id(peer)}${nameSuffix(names, peer)}`).join(' ');
-
-const nameSuffix = (names: Names, peer: string): string => {
-  const { name = '', isRemoved } = names.get(peer) ?? {};
-  return name === '' ? '' : ` (${name}${isRemoved ? ', removed' : ''})`;
-};

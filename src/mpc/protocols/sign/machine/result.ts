@@ -31,12 +31,8 @@ import { series } from '../../../../ucxl/address.ts';
 import type { RecordKind } from '../../../../ucxl/kinds.ts';
 import type { SigningRequest } from '../../../policy/request.ts';
 import { requestIdOf } from '../../../request-id.ts';
-import {
-  OPTIONS_MISMATCH,
-  optionsFitSuite,
-  wireOptionFields,
-  wireOptions,
-} from '../../../signing-options.ts';
+import { wireOptionFields } from '../../../signing-option-schemas.ts';
+import { OPTIONS_MISMATCH, optionsFitSuite, wireOptions } from '../../../signing-options.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
 
 export const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
