@@ -9,7 +9,7 @@ import { backoff } from '../base/backoff.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
-import { RETRY_AFTER_STEP_MS, retryAfterMs } from '../base/retry-after.ts';
+import { MAX_SHARED_WAIT_MS, RETRY_AFTER_STEP_MS, retryAfterMs } from '../base/retry-after.ts';
 import { type AttemptTimeout, attemptTimeout } from './attempt-timeout.ts';
 import { ALONE, Batcher, incompleteError } from './batcher.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
@@ -352,11 +352,12 @@ export class Dispatcher {
       const end = deadlines.end - (isWaiting ? MIN_ATTEMPT_MS : 0);
       const lastStart = Math.min(this.#expiryOf(deadlines), end);
       const inTime = retryTimes.filter((at) => at - RETRY_AFTER_STEP_MS < lastStart);
+      const haveAllAsked = retryTimes.length > 0 && retryTimes.length === errors.length;
       // Every host has asked for more time than the call has.
-      if (inTime.length === 0 && retryTimes.length > 0 && retryTimes.length === errors.length)
-        break;
+      if (haveAllAsked && inTime.length === 0) break;
       if (isOverloaded(error) && !isRequeued && !this.#takeRetryToken()) break;
-      const retryAt = inTime.length > 0 ? Math.min(...inTime) : undefined;
+      const latest = haveAllAsked ? Number.POSITIVE_INFINITY : clock.now() + MAX_SHARED_WAIT_MS;
+      const retryAt = inTime.length > 0 ? Math.min(...inTime, latest) : undefined;
       if (!(await this.#backOff(round + 1, retryAt, lastStart, call.signal))) break;
     }
     // A cluster that is merely overloaded must not trip the circuit breaker.

@@ -88,7 +88,7 @@ it('a truncated history is an error', async () => {
 
 describe('reconnection', () => {
   /** Fails for an hour of virtual time. Returns the seconds until the outcome, and the outcome. */
-  async function outcome(isRemote: boolean, system: string): Promise<[number, string]> {
+  async function outcome(isRemote: boolean, system: string, waitMs = 0): Promise<[number, string]> {
     let now = 0;
     const clock: Clock = {
       wallMs: () => now,
@@ -102,7 +102,7 @@ describe('reconnection', () => {
     const attempt = async (): Promise<string> => {
       if (now >= 3_600_000) return 'resumed';
       if (system === 'BUSY' && now >= 1) return 'resumed';
-      if (system === 'BUSY') throw new BzzzError('BUSY', 'no', { details: { waitMs: 5_000 } });
+      if (system === 'BUSY') throw new BzzzError('BUSY', 'no', { details: { waitMs } });
       const cause = Object.assign(new Error(system), { code: system });
       const details = { connectionRefused: system === 'ECONNREFUSED' };
       throw new BzzzError('DAEMON_UNREACHABLE', 'no', { cause, details });
@@ -117,7 +117,11 @@ describe('reconnection', () => {
   });
 
   it('waits as long as a busy daemon asks', async () => {
-    expect(await outcome(false, 'BUSY')).toEqual([5, 'resumed']);
+    expect(await outcome(false, 'BUSY', 3_000)).toEqual([3, 'resumed']);
+  });
+
+  it('does not let a host stop the command by asking for a long wait', async () => {
+    expect(await outcome(true, 'BUSY', 86_400_000)).toEqual([5, 'resumed']);
   });
 
   it('gives a stopped daemon 30 seconds', async () => {

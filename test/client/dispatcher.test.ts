@@ -157,6 +157,19 @@ describe('Retry-After', () => {
     expect([code, endedMs < 2_000]).toEqual(['NOT_FOUND', true]);
   });
 
+  it('does not let one host keep the call from another that has recovered', async () => {
+    const { bzzz, hosts, clock, during } = clientFixture(2, { backend: 'real', timeoutMs: 60_000 });
+    const since = clock.now();
+    for (const [i, host] of hosts.entries()) {
+      host.injectError = () => {
+        if (i === 0) return failure('BUSY', { waitMs: 50_000 });
+        return clock.now() - since < 100 ? failure('DRAINING') : undefined;
+      };
+    }
+    const code = await during(bzzz.get(PAGE).catch((error: BzzzError) => error.code));
+    expect([code, clock.now() - since < 10_000]).toEqual(['NOT_FOUND', true]);
+  });
+
   it('fails at once if every host asks for more time than is left', async () => {
     const { code, times, endedMs } = await read(30_000, [30_000, 30_000]);
     expect([code, times.length, endedMs < 1_000]).toEqual(['BUSY', 2, true]);

@@ -7,7 +7,7 @@
 import { BzzzError, type ErrorCode, systemCode, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
-import { retryAfterSeconds } from '../../base/retry-after.ts';
+import { MAX_SHARED_WAIT_MS, retryAfterSeconds } from '../../base/retry-after.ts';
 
 export interface ReconnectOptions {
   readonly isRemote: boolean;
@@ -44,7 +44,8 @@ export async function reconnect<T>(
         if (clock.now() - stoppedAt > RESTART_MS) throw thrown;
       }
       const retryMs = stoppedAt === undefined ? OUTAGE_RETRY_MS : RETRY_MS;
-      await pause(clock, Math.max(retryMs, 1_000 * retryAfterSeconds(error)), signal);
+      const askedMs = Math.min(1_000 * retryAfterSeconds(error), MAX_SHARED_WAIT_MS);
+      await pause(clock, Math.max(retryMs, askedMs), signal);
     }
     if (signal?.aborted) throw new BzzzError('INTERRUPTED', 'interrupted');
   }
