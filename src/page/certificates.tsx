@@ -4,6 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
+import { shellQuote } from '../base/shell-quote.ts';
 import { sizeText } from '../base/size-text.ts';
 import { Hidden, Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
@@ -113,14 +114,15 @@ function Clients({ of: { name, keyId, ca, allow } }: { readonly of: Authority })
   const url = ca.kind === 'x509' && ca.url ? new URL(ca.url) : undefined;
   const files = `http://${url ? `${url.hostname}:${url.port || 443}` : 'HOST:PORT'}/ca/${keyId}`;
   const isAcme = (rule: string): boolean => /[:,]acme=/.test(rule);
+  const word = shellQuote(name);
   const values =
     ca.kind === 'ssh'
-      ? { 'Issue with': `bzzz cert ssh ${name}`, 'Revocation list': `${files}/revoked` }
+      ? { 'Issue with': `bzzz cert ssh ${word}`, 'Revocation list': `${files}/revoked` }
       : {
           'ACME directory': url && allow.some(isAcme) && `${url.origin}/acme/${name}/directory`,
-          'Issue with': !allow.every(isAcme) && `bzzz cert issue --ca ${name} --csr FILE`,
+          'Issue with': !allow.every(isAcme) && `bzzz cert issue --ca ${word} --csr FILE`,
           // A root from one host's URL could be forged, whereas the command verifies it.
-          'CA certificate': `bzzz cert show ${name} --out ${name}.crt`,
+          'CA certificate': `bzzz cert show ${word} --out ${word}.crt`,
           'Revocation list': `${files}/crl`,
         };
   const rows = Object.entries(values).map(([label, text]) => [

@@ -6,6 +6,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { TextBlock } from './text.tsx';
 
+/** A terminal acts on pasted control characters even between quotes. */
+const CONTROL = /[^\P{Cc}\n]/u;
+
 /** @param props.label names the value for screen readers. The default is the text itself. */
 export function Command(props: { readonly text: string; readonly label?: string }): JSX.Element {
   const { text, label = text } = props;
@@ -24,7 +27,7 @@ export function Command(props: { readonly text: string; readonly label?: string 
         {outcome}
       </span>
       {/* The clipboard API is not available over plain HTTP from another host. */}
-      {window.isSecureContext && (
+      {window.isSecureContext && !CONTROL.test(text) && (
         <button type="button" class="small" onClick={copy} onBlur={() => setLast(undefined)}>
           {outcome ?? 'Copy'}
           <span class="out"> {label}</span>

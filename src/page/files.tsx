@@ -248,7 +248,7 @@ function File({ id, query }: Route): JSX.Element {
               {text === undefined ? <p class="empty">{note}</p> : <TextBlock of={text} />}
               {version && !version.deleted && !version.dropped && (
                 <Command
-                  text={`bzzz get ${pin ? shellQuote(pinnedAddress(address(), pin)) : `${shellQuote(argument)} --at ${version.version}`}`}
+                  text={`bzzz get ${pin ? shellQuote(pinnedAddress(address(), pin)) : `${shellQuote(argument)} --at ${shellQuote(String(version.version))}`}`}
                   label="download command"
                 />
               )}

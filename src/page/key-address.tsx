@@ -10,6 +10,8 @@ import { Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { useDebounced } from './debounce.tsx';
 import { Card } from './layout.tsx';
+import { Text } from './text.tsx';
+import { useSourceName } from './verification.tsx';
 
 export const ADDRESS_TITLES = {
   ethereum: 'Ethereum address',
@@ -22,21 +24,25 @@ export type AddressFormat = keyof typeof ADDRESS_TITLES;
 /** The daemon derives the address, because it refuses a path at which the key may not sign. */
 export function KeyAddress(props: {
   readonly keyId: string;
-  /** The key's name or ID, as commands accept it. */
-  readonly reference: string;
+  readonly name: string;
+  /** Whether commands take the name for another key. */
+  readonly isShadowed: boolean;
   readonly format: AddressFormat;
   /** Whether the rules let the key sign without a path. The daemon exports that address anyway. */
   readonly mayRootSign: boolean;
 }): JSX.Element {
-  const { keyId, reference, format, mayRootSign } = props;
-  const { connector, overview, nameOf } = useCluster();
+  const { keyId, name, isShadowed, format, mayRootSign } = props;
+  const { connector } = useCluster();
+  const host = useSourceName();
   const [typed, setTyped] = useState('');
   const [network, setNetwork] = useState<BitcoinNetwork>('mainnet');
   const path = useDebounced(typed.trim());
   const query = { format, ...(path !== '' && { path }), ...(network !== 'mainnet' && { network }) };
-  const options = Object.entries(query).map(([name, value]) => `--${name} ${shellQuote(value)}`);
-  const command = `bzzz key export ${reference} ${options.join(' ')}`;
-  const address = useQuery(command, () =>
+  const options = Object.entries(query).map(
+    ([option, value]) => `--${option} ${shellQuote(value)}`,
+  );
+  const command = `bzzz key export ${shellQuote(isShadowed ? keyId : name)} ${options.join(' ')}`;
+  const address = useQuery(`${keyId} ${command}`, () =>
     connector.call('GET /v1/keys/{name}/export', { path: { name: keyId }, query }),
   );
   return (
@@ -75,10 +81,20 @@ export function KeyAddress(props: {
                 This address cannot pay, because the rules allow only derived keys. Enter a path.
               </p>
             )}
+            {/* A second host would confirm the address of any key that a lying host names. */}
+            {isShadowed && (
+              <p class="notice">
+                Another key has this name. Check that the ID in the command below is that of your
+                key.
+              </p>
+            )}
             <Command text={text.trim()} label="address" />
             <p class="soft">
-              As reported by {nameOf(overview.self)}. Before you send funds, compare it with{' '}
-              <code class="selectable">{command}</code>, with a login or on a second host.
+              As reported by <Text of={host} />. Before you send funds, compare it with{' '}
+              <code class="selectable">
+                <Text of={command} />
+              </code>
+              , with a login or on a second host.
             </p>
           </>
         )}

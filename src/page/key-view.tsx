@@ -6,6 +6,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
+import { shellQuote } from '../base/shell-quote.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf, rulesPermitExport } from '../mpc/keys/export-formats.ts';
 import { CA_NAMES, formatsOf, keyTypeText, ruleApprovals } from '../mpc/keys/key-labels.ts';
@@ -140,7 +141,8 @@ function Address({ of: key }: { readonly of: Key }): JSX.Element | null {
   return (
     <KeyAddress
       keyId={keyId}
-      reference={shadowed ? keyId : name}
+      name={name}
+      isShadowed={Boolean(shadowed)}
       format={format}
       mayRootSign={mayRootSign ?? true}
     />
@@ -222,7 +224,10 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
           'Rate limit': limits.perMinute ? `${limits.perMinute} per minute` : 'None',
           'Pending changes': may('read')
             ? key.changes?.map(({ sessionId }) => (
-                <Command key={sessionId} text={`bzzz session show ${sessionId.slice(0, 16)}`} />
+                <Command
+                  key={sessionId}
+                  text={`bzzz session show ${shellQuote(sessionId.slice(0, 16))}`}
+                />
               ))
             : key.changes && `${key.changes.length}, with details hidden from you`,
         }}
@@ -317,7 +322,9 @@ function KeyDetails({ of: key }: { readonly of: Key }): JSX.Element {
           Origin: key.existedInFull
             ? 'Imported from a private key that once existed in full'
             : key.imported && 'Imported, so someone may have had the full private key',
-          Conflicts: key.conflicts && <Command text={`bzzz key show ${key.keyId.slice(0, 16)}`} />,
+          Conflicts: key.conflicts && (
+            <Command text={`bzzz key show ${shellQuote(key.keyId.slice(0, 16))}`} />
+          ),
           Created: key.createdAt && <Time of={key.createdAt} />,
           'Created by': key.creator && <HostLink peerId={key.creator} />,
           'Key ID': <Command text={key.keyId} label="key ID" />,

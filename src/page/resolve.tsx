@@ -62,9 +62,9 @@ export function Resolved({ address }: { readonly address: string }): JSX.Element
             </p>
           )}
           {result ? (
-            <SignatureResult key={result.signature} of={result} />
+            <SignatureResult key={result.signature} of={result} address={address} />
           ) : (
-            <OtherRecord of={metadata} />
+            <OtherRecord of={metadata} entered={address} />
           )}
           <Card title="Metadata">
             <MetadataList of={metadata} />
@@ -121,8 +121,12 @@ function claimsOf({ kind, version, by }: Metadata): readonly [string, string, st
   ];
 }
 
-/** Any record but a signature. */
-function OtherRecord({ of: metadata }: { readonly of: Metadata }): JSX.Element {
+/**
+ * Any record but a signature.
+ * @param props.entered the user's address. A lying host could name another genuine record.
+ */
+function OtherRecord(props: { readonly of: Metadata; readonly entered: string }): JSX.Element {
+  const { of: metadata, entered } = props;
   const { nameOf } = useCluster();
   const { address, kind, version, type, ttlMs, fields = {} } = metadata;
   const [title, verified, unverified] = claimsOf(metadata);
@@ -155,7 +159,7 @@ function OtherRecord({ of: metadata }: { readonly of: Metadata }): JSX.Element {
       <Verification
         byHost={verified}
         unverified={unverified}
-        command={kind && `bzzz resolve ${shellQuote(address)}`}
+        command={kind && `bzzz resolve ${shellQuote(entered)}`}
       />
       <Properties of={Object.fromEntries(values)} />
     </Card>

@@ -17,10 +17,10 @@ import { Command } from './command.tsx';
 import type { Label } from './labels.ts';
 import { Badge, Card, Properties } from './layout.tsx';
 import { Text } from './text.tsx';
-import { Verification } from './verification.tsx';
+import { useSourceName, Verification } from './verification.tsx';
 
 const VERDICTS = {
-  valid: { tone: 'good', text: 'Valid: the key signed this message' },
+  valid: { tone: 'good', text: 'Valid: the public key above signed this message' },
   different: { tone: 'bad', text: 'Not valid: the result is for a different message' },
   forged: { tone: 'bad', text: 'Not valid: the signature does not match the public key' },
 } as const satisfies Record<string, Label>;
@@ -34,27 +34,36 @@ function verify(result: Result, message: Uint8Array): Verdict {
   return VERIFIER.verify({ suite, hash, message, publicKey, signature }) ? 'valid' : 'forged';
 }
 
-function statusOf({ verified }: Result, verdict: Verdict | undefined): Label {
+/** Even after a check in the browser, the public key is only the host's claim. */
+function statusOf({ verified }: Result, verdict: Verdict | undefined, host: string): Label {
   if (verdict === 'forged') return { tone: 'bad', text: 'False signature' };
-  if (verified || verdict === 'valid') return { tone: 'good', text: 'Signature verified' };
+  if (verified || verdict === 'valid')
+    return { tone: 'good', text: `Signature verified, according to ${host}` };
   return { tone: 'warn', text: 'Signature not verified' };
 }
 
 function unverifiedText({ verified }: Result, verdict: Verdict | undefined): string {
   const expected = 'That this is the key and path that you expect.';
-  if (verdict === 'valid') return expected;
+  if (verdict === 'valid')
+    return `That the public key belongs to this key, which is only the host's claim. ${expected}`;
   return verified
     ? `Which message was signed, because only its hash is stored. ${expected}`
     : "The signature, which is only one holder's claim. Verifying it needs the message, and the host never had that.";
 }
 
-export function SignatureResult({ of: result }: { readonly of: Result }): JSX.Element {
-  const { address, key, keyId, path = 'm', verified } = result;
+/** @param props.address as the user entered it. A lying host could name another genuine result. */
+export function SignatureResult(props: {
+  readonly of: Result;
+  readonly address: string;
+}): JSX.Element {
+  const { of: result, address } = props;
+  const host = useSourceName();
+  const { key, keyId, path = 'm', verified } = result;
   const [verdict, setVerdict] = useState<Verdict>();
   const check = (message?: Uint8Array): void => setVerdict(message && verify(result, message));
   return (
     <>
-      <Card title="Signature" action={<Badge {...statusOf(result, verdict)} />}>
+      <Card title="Signature" action={<Badge {...statusOf(result, verdict, host)} />}>
         <Verification
           byHost={
             verified

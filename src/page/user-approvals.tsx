@@ -194,7 +194,7 @@ function statusText({ state, needs, decisions, isOld }: Request, host: string): 
   switch (state) {
     case 'waiting': {
       if (isOld) return `Pending when ${host} last responded. Retrying…`;
-      const given = by('approved') && `Approved by ${by('approved')}. `;
+      const given = by('approved') && `Approved by ${by('approved')}, according to ${host}. `;
       return `${given}This request needs ${counted(needs, 'more approval')}. One denial ends it.`;
     }
     case 'approved':
@@ -268,7 +268,9 @@ function PaymentTotals(props: { readonly of: Request; readonly form: string }): 
   const key = useQuery(keyId, load, `${state} ${Math.floor(Date.now() / TOTALS_MS)}`);
   return (
     <>
-      <p class="name">Remaining totals{state === 'waiting' && ', before this payment'}</p>
+      <p class="name">
+        Remaining totals{state === 'waiting' && ', before this payment'} (reported by one host)
+      </p>
       <Loaded query={key}>
         {(value) => <Totals of={value} payment={{ form: props.form, user }} />}
       </Loaded>

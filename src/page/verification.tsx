@@ -8,6 +8,13 @@ import { Command } from './command.tsx';
 import { Properties } from './layout.tsx';
 import { isLocalLogin } from './token.ts';
 
+/** Names the host on whose word the page shows a result. */
+export function useSourceName(): string {
+  const { overview, nameOf } = useCluster();
+  // A login can fail over between two requests, so the overview does not tell which host answered.
+  return isLocalLogin() ? 'one host' : nameOf(overview.self);
+}
+
 export function Verification(props: {
   readonly byHost: string;
   readonly byBrowser?: string | undefined;
@@ -15,9 +22,7 @@ export function Verification(props: {
   /** A command with which a login has two hosts confirm the record. */
   readonly command: string | undefined;
 }): JSX.Element {
-  const { overview, nameOf } = useCluster();
-  // A login can fail over between two requests, so the overview does not tell which host answered.
-  const host = isLocalLogin() ? 'one host' : nameOf(overview.self);
+  const host = useSourceName();
   return (
     <div class="verification">
       <Properties

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
+import { shellQuote } from '../../src/base/shell-quote.ts';
 import { href } from '../../src/page/route.ts';
 import { format } from '../../src/ucxl/address.ts';
 import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';
@@ -179,7 +180,7 @@ describe.skipIf(isSkipped)('with several hosts', () => {
     const page = await open(cluster.founder, href('files', address));
     await page.getByText(signature).waitFor();
     const result = card(page, 'Signature');
-    await result.getByText('Signature verified').waitFor();
+    await result.getByText('Signature verified, according to n1').waitFor();
     await result.getByText(messageHash).waitFor();
     await result.getByText('Which message was signed').waitFor();
     await result.getByRole('link', { name: 'release' }).waitFor();
@@ -194,9 +195,9 @@ describe.skipIf(isSkipped)('with several hosts', () => {
     for (const [format, message, verdict] of [
       ['Text', `${text}\n`, 'Not valid: the result is for a different message'],
       ['Hex', '0g', 'found "g" at character 2'],
-      ['Hex', Buffer.from(text).toString('hex'), 'Valid: the key signed this message'],
-      ['File', text, 'Valid: the key signed this message'],
-      ['Text', text, 'Valid: the key signed this message'],
+      ['Hex', Buffer.from(text).toString('hex'), 'Valid: the public key above signed this message'],
+      ['File', text, 'Valid: the public key above signed this message'],
+      ['Text', text, 'Valid: the public key above signed this message'],
     ] as const) {
       await verify(page, format, message);
       await page.getByText(verdict).waitFor();
@@ -205,7 +206,7 @@ describe.skipIf(isSkipped)('with several hosts', () => {
     await resolve(page, derived.address);
     await page.getByText('m/0/7').waitFor();
     await verify(page, 'Text', 'payment');
-    await page.getByText('Valid: the key signed this message').waitFor();
+    await page.getByText('Valid: the public key above signed this message').waitFor();
 
     await page.route(/\/v1\/results/, async (route) => {
       const json = await (await route.fetch()).json();
@@ -214,6 +215,47 @@ describe.skipIf(isSkipped)('with several hosts', () => {
     await resolve(page, address);
     await verify(page, 'Text', text);
     await page.getByText('False signature').waitFor();
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
+  it('does not present the claims of a lying host as verified', async () => {
+    const { address } = await sign('release', 'release 1.5');
+    const other = await sign('nightly', 'malware');
+    const substitute = await cluster.founder.get<object>(
+      `/v1/results?address=${encodeURIComponent(other.address)}`,
+    );
+    const page = await open(users.admin, href('resolve'));
+    await page.route(/\/v1\/results/, (route) =>
+      route.fulfill({ json: { ...substitute, key: 'release' } }),
+    );
+    await resolve(page, address);
+    await verify(page, 'Text', 'malware');
+    await page.getByText('Valid: the public key above signed this message').waitFor();
+    const text = await card(page, 'Signature').innerText();
+    expect(text).toContain('Signature verified, according to one host');
+    expect(text).toMatch(/Not verified\s+That the public key belongs to this key/);
+    expect(text).toContain(`bzzz verify ${shellQuote(address)}`);
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
+  it('keeps the text of a lying host from changing the commands that check it', async () => {
+    const key = await cluster.founder.get<{ keyId: string }>('/v1/keys/wallet');
+    const page = await open(users.admin, href(''));
+    let lie: object = { name: 'wallet; reboot\u202e' };
+    await page.route(/\/v1\/keys\/\w+$/, (route) => route.fulfill({ json: { ...key, ...lie } }));
+    await go(page, href('keys', 'wallet'));
+    const address = card(page, 'Taproot address');
+    await address.getByText("bzzz key export 'wallet; reboot\\u202e' --format").waitFor();
+    await address.getByText('As reported by one host').waitFor();
+    const keyId = page.getByRole('button', { name: 'Copy key ID' });
+    await keyId.waitFor();
+
+    lie = { shadowed: true };
+    await address.getByText('Another key has this name').waitFor();
+    // This sequence ends a bracketed paste, so the shell would run the rest.
+    lie = { keyId: '\u001b[201~reboot\r' };
+    await page.getByText('[201~reboot').first().waitFor();
+    expect(await keyId.count()).toBe(0);
     await page.unrouteAll({ behavior: 'wait' });
   });
 
