@@ -166,3 +166,9 @@ export const HOST_APPROVAL_MESSAGES = {
 /** The overview of 0.7 also lists the requests for such a key, without a command or details. */
 export const isKeyChange = ({ command }: { readonly command: string | null }): boolean =>
   command !== null;
+
+/** The overview of 0.7 does not report a token's scopes, so only a request can tell. */
+export const mayHaveScope = (
+  { scopes }: { readonly scopes?: readonly string[] | undefined },
+  scope: string,
+): boolean => scopes?.includes(scope) ?? true;

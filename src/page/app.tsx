@@ -10,7 +10,7 @@ import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
 import { AuditView } from './audit.tsx';
 import { CertificatesView } from './certificates.tsx';
-import { type Cluster, ClusterContext, Hidden, useCluster } from './cluster.tsx';
+import { type Cluster, ClusterContext, useCluster } from './cluster.tsx';
 import { FilesView } from './files.tsx';
 import { ConnectionLost, Freshness } from './freshness.tsx';
 import { HostView } from './host-view.tsx';
@@ -19,6 +19,7 @@ import { KeyView } from './key-view.tsx';
 import { Keys } from './keys.tsx';
 import { headline, type Label, nameLookup, signedInText, type Tone, title } from './labels.ts';
 import { Badge, Card, Title } from './layout.tsx';
+import { Hidden } from './loaded.tsx';
 import { LocksView } from './locks.tsx';
 import { MemberChanges } from './member-changes.tsx';
 import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller.ts';
@@ -26,12 +27,15 @@ import { may, mayOpen } from './permissions.ts';
 import { ReplacementCard } from './replacement.tsx';
 import { ResolveView } from './resolve.tsx';
 import { href, parseRoute, type Route } from './route.ts';
-import { SignatureList, ThisHost, Warnings } from './state.tsx';
+import { SignatureList } from './signatures.tsx';
 import { Text } from './text.tsx';
+import { ThisHost } from './this-host.tsx';
 import { isLocalLogin } from './token.ts';
 import { TokensView } from './tokens.tsx';
-import { UserApprovals, type UserRequests, useUserRequests } from './user-approvals.tsx';
+import { UserApprovals } from './user-approvals.tsx';
+import { type UserRequests, useUserRequests } from './user-requests.tsx';
 import { OwnPermissions, UsersView } from './users.tsx';
+import { Warnings } from './warnings.tsx';
 
 interface Props {
   readonly connector: Connector;
@@ -219,7 +223,7 @@ function View(props: {
 }): JSX.Element {
   const { route, overview, forUser, announce } = props;
   const { steps } = overview;
-  const { connector, nameOf, may } = useCluster();
+  const { may } = useCluster();
   const [offline, setOffline] = useState<ReadonlySet<string>>(new Set());
   const toggle = (peerId: string): void => {
     const next = new Set(offline);
@@ -227,20 +231,14 @@ function View(props: {
     setOffline(next);
   };
   const keys = <Keys offline={offline} route={route} />;
-  const hosts = { overview, nameOf, offline, toggle };
+  const hosts = { offline, toggle };
   switch (route.view) {
     case '':
       return (
         <>
           <Title text={overview.cluster} />
           <UserApprovals of={forUser} announce={announce} />
-          <PendingApprovals
-            questions={hostQuestions(overview)}
-            now={overview.at}
-            nameOf={nameOf}
-            connector={connector}
-            announce={announce}
-          />
+          <PendingApprovals questions={hostQuestions(overview)} announce={announce} />
           {overview.replacements.map((one) => (
             <ReplacementCard key={one.id} of={one} announce={announce} />
           ))}
@@ -264,7 +262,7 @@ function View(props: {
             <div>
               {overview.user && <OwnPermissions user={overview.user} />}
               <Hosts title="Hosts" {...hosts} />
-              {may('read') && <ThisHost overview={overview} nameOf={nameOf} />}
+              {may('read') && <ThisHost />}
             </div>
           </div>
         </>

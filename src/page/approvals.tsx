@@ -6,22 +6,21 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
-import type { Connector, Routes } from '../client/types.ts';
+import type { Routes } from '../client/types.ts';
 import { Caller } from './caller.tsx';
-import { Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { Details } from './details.tsx';
 import { KeyUsage } from './key-usage.tsx';
-import { ago, capitalized, type NameLookup, type Overview, span } from './labels.ts';
+import { ago, capitalized, type Overview, span } from './labels.ts';
+import { Loaded } from './loaded.tsx';
 import { Text } from './text.tsx';
+import { useQuery } from './use-query.tsx';
 
 type Approval = Overview['questions'][number];
 
 interface Props {
   readonly questions: readonly Approval[];
-  readonly nameOf: NameLookup;
-  readonly now: string;
-  readonly connector: Connector;
   /** Announces a text to screen readers. */
   readonly announce: (text: string) => void;
 }
@@ -60,8 +59,8 @@ export function useStableRows<Question extends Pick<Approval, 'sessionId' | 'key
 }
 
 /** Lists the pending key changes, which must be approved on the host's command line. */
-export function PendingApprovals({ questions, ...props }: Props): JSX.Element | null {
-  const all = useStableRows(questions, props.announce);
+export function PendingApprovals({ questions, announce }: Props): JSX.Element | null {
+  const all = useStableRows(questions, announce);
   if (all.length === 0) return null;
   return (
     <section aria-labelledby="questions" class="urgent">
@@ -70,7 +69,7 @@ export function PendingApprovals({ questions, ...props }: Props): JSX.Element | 
         {all.map(({ question, isOver }) => {
           // A change that is proposed again has the same ID, but needs a new decision.
           const key = `${question.sessionId} ${question.since}`;
-          return <Row key={key} question={question} isOver={isOver} {...props} />;
+          return <Row key={key} question={question} isOver={isOver} />;
         })}
       </ul>
     </section>
@@ -80,15 +79,13 @@ export function PendingApprovals({ questions, ...props }: Props): JSX.Element | 
 function Row({
   question,
   isOver,
-  nameOf,
-  now,
-  connector,
-}: Omit<Props, 'questions'> & {
+}: {
   readonly question: Approval;
   /** True if the request is no longer pending: it was decided here or elsewhere, or it expired. */
   readonly isOver: boolean;
 }): JSX.Element {
-  const { self } = useCluster().overview;
+  const { overview, nameOf } = useCluster();
+  const { self, at: now } = overview;
   const { sessionId, key, purpose, asker, command, details, needs, since, until } = question;
   return (
     <li>
@@ -101,7 +98,7 @@ function Row({
         </small>
       </p>
       <Details rows={details} />
-      {purpose === 'permanent retirement' && <KeyUsage connector={connector} of={{ sessionId }} />}
+      {purpose === 'permanent retirement' && <KeyUsage of={{ sessionId }} />}
       {isOver ? (
         <Outcome sessionId={sessionId} />
       ) : (

@@ -13,10 +13,11 @@ import {
   parsePosition,
 } from '../audit/cluster/rows.ts';
 import { BzzzError } from '../base/errors.ts';
-import { decodeError } from '../client/responses.ts';
-import { type Cluster, type Query, useCluster, useQuery } from './cluster.tsx';
+import { type Cluster, useCluster } from './cluster.tsx';
+import { callLocal } from './local-server.tsx';
 import type { Route } from './route.ts';
-import { readsAllLogs, storedBearer } from './token.ts';
+import { readsAllLogs } from './token.ts';
+import { type Query, useQuery } from './use-query.tsx';
 
 /**
  * The filters of `GET /v1/audit`, and these:
@@ -73,14 +74,6 @@ function parametersOf({ period, from, to, ...others }: AuditFilter, now: string)
   };
 }
 
-async function readAllLogs(parameters: AuditFilter): Promise<ClusterLogs> {
-  const response = await fetch(`/local/audit?${new URLSearchParams(parameters)}`, {
-    headers: { authorization: `Bearer ${storedBearer()}` },
-  });
-  if (!response.ok) throw decodeError(response.status, await response.text());
-  return response.json();
-}
-
 async function readOwnLog(
   { connector, overview: { self, hosts } }: Cluster,
   { host, before, ...filter }: AuditFilter,
@@ -106,7 +99,7 @@ export function useAuditEvents(
   filter: AuditFilter,
   size: number,
   revision?: unknown,
-): Query<AuditEvents> & { readonly reload: () => void } {
+): Query<AuditEvents> {
   const cluster = useCluster();
   const key = JSON.stringify(filter);
   const known = useMemo(() => new Map<string | null, ReadLog>(), [key]);
@@ -115,7 +108,7 @@ export function useAuditEvents(
     // The extra row shows whether there is another page.
     const parameters = { ...parametersOf(filter, cluster.overview.at), limit: String(size + 1) };
     const { missing, failedHosts, ...found } = await (readsAllLogs()
-      ? readAllLogs(parameters)
+      ? callLocal<ClusterLogs>(`audit?${new URLSearchParams(parameters)}`)
       : readOwnLog(cluster, parameters));
     if (found.logs.length + missing.length === 0) {
       throw new BzzzError('NOT_FOUND', 'the selected host is not a member, so it has no log');

@@ -18,15 +18,19 @@ import {
 import { callerText } from '../base/caller-text.ts';
 import { joinNames } from '../base/counted.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
+import { Age } from './age.tsx';
 import { type AuditEvents, type AuditFilter, PERIODS, useAuditEvents } from './audit-query.tsx';
 import { Caller } from './caller.tsx';
-import { Age, Hidden, HostLink, Loaded, ON_DEMAND, useCluster, ViewLink } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { byName, type Overview, withNames } from './labels.ts';
 import { Badge, Card, Properties, Time, Title } from './layout.tsx';
+import { HostLink, ViewLink } from './links.tsx';
+import { Hidden, Loaded } from './loaded.tsx';
 import { isHidden } from './query.ts';
 import { href, type Route } from './route.ts';
-import { SignatureList } from './state.tsx';
+import { SignatureList } from './signatures.tsx';
 import { Text, TextWithCode } from './text.tsx';
+import { ON_DEMAND } from './use-query.tsx';
 
 const PAGE_SIZE = 50;
 const EXCERPT_SIZE = 8;

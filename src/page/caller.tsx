@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import type { CallerName } from '../base/caller-text.ts';
-import { HostLink } from './cluster.tsx';
+import { HostLink } from './links.tsx';
 import { Text } from './text.tsx';
 
 /** Emphasizes the name, but not the evidence for it. */

@@ -6,13 +6,15 @@ import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { sizeText } from '../base/size-text.ts';
-import { Hidden, Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { Inventory } from './inventory.tsx';
 import { type Authority, authorityLabel, byName, revocationListText } from './labels.ts';
 import { Badge, Card, Properties, Time, Title } from './layout.tsx';
+import { Hidden, Loaded } from './loaded.tsx';
 import { href, type Route } from './route.ts';
 import { Text } from './text.tsx';
+import { useQuery } from './use-query.tsx';
 
 const KINDS = { x509: 'X.509', ssh: 'SSH' } as const;
 

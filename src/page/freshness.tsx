@@ -4,7 +4,8 @@
  */
 import type { JSX } from 'preact';
 import { BzzzError } from '../base/errors.ts';
-import { Age, type Cluster, useTicks } from './cluster.tsx';
+import { Age, useTicks } from './age.tsx';
+import type { Cluster } from './cluster.tsx';
 import { errorText } from './labels.ts';
 import { TextWithCode } from './text.tsx';
 import { isLocalServer } from './token.ts';

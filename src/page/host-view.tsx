@@ -5,14 +5,15 @@
 import type { JSX } from 'preact';
 import { verbsOf } from '../mpc/keys/key-labels.ts';
 import { RecentEvents } from './audit.tsx';
-import { Hidden, useCluster } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { HostBadge } from './hosts.tsx';
 import { KeyList } from './keys.tsx';
 import { ago, capitalized, type KeyRow, neededText, type Overview, span } from './labels.ts';
 import { Card, Properties, Title } from './layout.tsx';
+import { Hidden } from './loaded.tsx';
 import { href, type Route } from './route.ts';
-import { ThisHost } from './state.tsx';
+import { ThisHost } from './this-host.tsx';
 
 /** Says how the keys depend on a host. `held` are the keys of the overview that the host holds. */
 function redundancyText(
@@ -83,7 +84,7 @@ export function HostView({ id }: Route): JSX.Element {
           />
         </Card>
       </div>
-      {self && may('read') && <ThisHost overview={overview} nameOf={nameOf} />}
+      {self && may('read') && <ThisHost />}
       <RecentEvents
         title="Recent activity"
         filter={self ? {} : { peer: peerId }}

@@ -6,16 +6,15 @@
 
 import type { JSX } from 'preact';
 import { learnerText } from '../base/learner-text.ts';
-import { HostLink, useCluster } from './cluster.tsx';
-import { ago, type Label, type NameLookup, neededText, type Overview, span } from './labels.ts';
+import { useCluster } from './cluster.tsx';
+import { ago, type Label, neededText, type Overview, span } from './labels.ts';
 import { Badge, Card } from './layout.tsx';
+import { HostLink } from './links.tsx';
 import { TextWithCode } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
 
 interface Props {
   readonly title: string;
-  readonly overview: Overview;
-  readonly nameOf: NameLookup;
   readonly offline: ReadonlySet<string>;
   readonly toggle: (peerId: string) => void;
 }
@@ -62,8 +61,8 @@ function factsOf(host: Host, overview: Overview, isLost: boolean): readonly stri
  * Lists unavailable hosts first. Each ready host has a button that previews the Keys section
  * without it.
  */
-export function Hosts({ title, overview, nameOf, offline, toggle }: Props): JSX.Element {
-  const { isLost } = useCluster();
+export function Hosts({ title, offline, toggle }: Props): JSX.Element {
+  const { overview, nameOf, isLost } = useCluster();
   const { hosts, leader, keys, warnings } = overview;
   const whyNoLeader = warnings.find(({ id }) => id === 'no-leader');
   const isReady = ({ state }: Host): boolean => state === 'ready';

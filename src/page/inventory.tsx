@@ -11,10 +11,13 @@ import { counted, joinNames } from '../base/counted.ts';
 import { DAY_MS, MINUTE_MS } from '../ca/types.ts';
 import { serialGroups, visibleSerial } from '../ca/x509/serial-text.ts';
 import type { Connector, Routes } from '../client/types.ts';
-import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { type Authority, type Label, span } from './labels.ts';
 import { Badge, Card, Time } from './layout.tsx';
+import { HostLink } from './links.tsx';
+import { Loaded } from './loaded.tsx';
 import { Text } from './text.tsx';
+import { useQuery } from './use-query.tsx';
 
 type Page = Routes['GET /v1/ca/{key}/certificates']['result'];
 type Entry = Page['entries'][number];
@@ -157,9 +160,6 @@ export function Inventory(props: {
             </option>
           ))}
       </select>
-      <button type="button" onClick={query.reload}>
-        Refresh
-      </button>
     </div>
   );
   const countText = (total: number, isComplete: boolean): string => {
@@ -179,7 +179,7 @@ export function Inventory(props: {
         {({ rows, silent, isComplete, version }) => (
           <>
             {version !== versionOf(of) && (
-              <p class="notice">The inventory has changed. Refresh to see the changes now.</p>
+              <p class="notice">The inventory has changed. Press Reload to see the changes now.</p>
             )}
             {(silent.length > 0 || !isComplete) && (
               <p class="notice">

@@ -6,11 +6,13 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { shellQuote } from '../base/shell-quote.ts';
 import { BITCOIN_NETWORKS, type BitcoinNetwork } from '../formats/types.ts';
-import { Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { useDebounced } from './debounce.tsx';
 import { Card } from './layout.tsx';
+import { Loaded } from './loaded.tsx';
 import { Text } from './text.tsx';
+import { useQuery } from './use-query.tsx';
 import { useSourceName } from './verification.tsx';
 
 export const ADDRESS_TITLES = {

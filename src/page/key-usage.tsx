@@ -3,17 +3,18 @@
  * @module
  */
 import type { JSX } from 'preact';
-import type { Connector } from '../client/types.ts';
-import { Loaded, ON_DEMAND, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Details } from './details.tsx';
+import { Loaded } from './loaded.tsx';
+import { ON_DEMAND, useQuery } from './use-query.tsx';
 
 /** Loads the report once, because every host searches its audit log for it. */
 export function KeyUsage(props: {
-  readonly connector: Connector;
   /** The key's ID, or the ID of a session that proposes its retirement. */
   readonly of: { readonly keyId: string } | { readonly sessionId: string };
 }): JSX.Element {
-  const { connector, of } = props;
+  const { of } = props;
+  const { connector } = useCluster();
   const usage = useQuery(
     'keyId' in of ? of.keyId : of.sessionId,
     async () => {

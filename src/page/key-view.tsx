@@ -16,7 +16,7 @@ import { PROTECTION_TEXTS, shareText } from '../mpc/redundancy/health-labels.ts'
 import { guardText } from '../mpc/review/guard.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
-import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { ADDRESS_TITLES, type AddressFormat, KeyAddress } from './key-address.tsx';
 import { KeyUsage } from './key-usage.tsx';
@@ -32,9 +32,12 @@ import {
   UNVERIFIED,
 } from './labels.ts';
 import { Badge, Card, Properties, Tabs, Time, Title } from './layout.tsx';
+import { HostLink } from './links.tsx';
+import { Loaded } from './loaded.tsx';
 import { href, type Route } from './route.ts';
 import { Text, TextWithCode } from './text.tsx';
 import { isPayment, Totals } from './totals.tsx';
+import { useQuery } from './use-query.tsx';
 
 type Key = Routes['GET /v1/keys/{name}']['result'];
 
@@ -238,12 +241,11 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
 
 /** The report is expensive, so it is loaded on request, or if a retirement is pending. */
 function Dependents({ of: key }: { readonly of: Key }): JSX.Element {
-  const { connector } = useCluster();
   const [isRequested, setRequested] = useState(false);
   return (
     <Card title="What depends on this key">
       {isRequested || key.changes?.some(({ retires }) => retires) ? (
-        <KeyUsage connector={connector} of={{ keyId: key.keyId }} />
+        <KeyUsage of={{ keyId: key.keyId }} />
       ) : (
         <button type="button" class="small" onClick={() => setRequested(true)}>
           Check all hosts

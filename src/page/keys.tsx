@@ -7,7 +7,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { counted, joinNames } from '../base/counted.ts';
 import { holderProblem } from '../mpc/keys/key-labels.ts';
-import { Hidden, Loaded, type Query, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { useDebounced } from './debounce.tsx';
 import {
   availabilityLabel,
@@ -18,15 +18,18 @@ import {
   sortByName,
 } from './labels.ts';
 import { Badge, Card } from './layout.tsx';
+import { Hidden, Loaded } from './loaded.tsx';
+import type { QueryState } from './query.ts';
 import { href, type Route } from './route.ts';
 import { Text, TextWithCode } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
+import { useQuery } from './use-query.tsx';
 
 /** The search box is shown if there are at least this many keys. */
 const SEARCH_FROM = 8;
 
 /** Finds keys by name or ID. It asks the daemon only if the overview does not have every key. */
-export function useKeySearch(find: string): Query<Overview['keys']> {
+export function useKeySearch(find: string): QueryState<Overview['keys']> {
   const { connector, overview } = useCluster();
   const { keys } = overview;
   const isLocal = find === '' || keys.total === keys.rows.length;

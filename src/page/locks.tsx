@@ -11,11 +11,14 @@ import type { Connector, Routes } from '../client/types.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
 import { LOCK_TYPE } from '../ucxl/lock-type.ts';
 import { Writer } from './caller.tsx';
-import { Hidden, Loaded, useCluster, useQuery, ViewLink } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Card, Time, Title } from './layout.tsx';
+import { ViewLink } from './links.tsx';
+import { Hidden, Loaded } from './loaded.tsx';
 import { Lookup } from './lookup.tsx';
 import { type Route, withoutSelector } from './route.ts';
 import { Text } from './text.tsx';
+import { useQuery } from './use-query.tsx';
 
 /** The directory that the manual suggests for locks. */
 const DEFAULT_PATH = 'locks/';

@@ -6,8 +6,8 @@
  * @module
  */
 
+import { BzzzError } from '../base/errors.ts';
 import type { Connector } from '../client/types.ts';
-import { missingScope } from './cluster.tsx';
 import {
   errorText,
   type Overview,
@@ -16,6 +16,7 @@ import {
   type User,
 } from './labels.ts';
 import { may } from './permissions.ts';
+import { missingScope, PAUSE_FACTOR } from './query.ts';
 
 /** The overview and the host replacements, whose key changes it does not list separately. */
 export type Snapshot = Overview & {
@@ -34,15 +35,10 @@ export type LoadState =
   | { readonly state: 'refused'; readonly why: string };
 
 const THROTTLE_MS = 250;
-/** After a slow fetch, the pause is this many times as long, so that the daemon stays responsive. */
-const PAUSE_FACTOR = 3;
 const POLL_MS = 10_000;
 const RETRY_MS = 2_000;
 /** Long enough for `bzzz ui` to fail over from a host that does not respond. */
 const TIMEOUT_MS = 20_000;
-
-const codeOf = (thrown: unknown): unknown =>
-  typeof thrown === 'object' && thrown !== null && 'code' in thrown ? thrown.code : undefined;
 
 export class OverviewPoller {
   readonly #connector: Connector;
@@ -119,8 +115,9 @@ export class OverviewPoller {
       this.#onChange({ state: 'live', overview: this.#last });
     } catch (thrown) {
       const why = errorText(thrown);
-      if (codeOf(thrown) === 'NO_TOKEN') return this.#onChange({ state: 'refused', why });
-      if (codeOf(thrown) === 'UNAUTHORISED') {
+      const code = thrown instanceof BzzzError && thrown.code;
+      if (code === 'NO_TOKEN') return this.#onChange({ state: 'refused', why });
+      if (code === 'UNAUTHORISED') {
         const lacksRead = 'This API token lacks the read scope, which the web UI needs.';
         return this.#onChange({ state: 'refused', why: missingScope(thrown) ? lacksRead : why });
       }

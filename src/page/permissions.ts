@@ -3,6 +3,7 @@
  * @module
  */
 import { permissionsOf } from '../access/permissions.ts';
+import { mayHaveScope } from '../base/previous-release.ts';
 import type { Routes } from '../client/types.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
 
@@ -42,8 +43,7 @@ export function may({ user, caller }: Omit<Viewer, 'keys'>, ability: Ability): b
   if (['read', 'keys', 'files', 'records'].includes(ability)) return true;
   if (ability === 'tokens') return caller?.isOwner === true;
   if (!caller?.name.startsWith('token ')) return ability !== 'replace' || caller?.isOwner === true;
-  // If the daemon does not report the token's scopes, only a request can tell.
-  return caller.scopes?.includes(ability === 'replace' ? 'replace' : 'operate') ?? true;
+  return mayHaveScope(caller, ability === 'replace' ? 'replace' : 'operate');
 }
 
 const VIEWS: ReadonlyMap<string, Ability> = new Map([

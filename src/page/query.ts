@@ -18,11 +18,17 @@ export interface QueryState<T> {
 const RETRY_MS = { first: 2_000, longest: 30_000 } as const;
 const MIN_PAUSE_MS = 1_000;
 /** After a slow request, the pause is this many times as long, so that the daemon stays responsive. */
-const PAUSE_FACTOR = 3;
+export const PAUSE_FACTOR = 3;
 
 /** Whether the caller's permissions are the cause of an error. */
 export const isHidden = (error: unknown): boolean =>
   error instanceof BzzzError && error.code === 'UNAUTHORISED';
+
+/** Returns the scope that the API token lacks, if that is the cause of an error. */
+export const missingScope = (error: unknown): string | undefined =>
+  error instanceof BzzzError && error.code === 'UNAUTHORISED' && 'scope' in error.details
+    ? String(error.details.scope)
+    : undefined;
 
 /** The browser's errors have no HTTP status (client/browser/plain-errors.ts). */
 const ANSWERS: readonly ErrorCode[] = [

@@ -10,9 +10,10 @@ import { deciderText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { LIMITS } from '../base/limits.ts';
 import { keyStateText, movedCount } from '../mpc/replacement/underway.ts';
-import { Failure, type Query, useCluster } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { type NameLookup, type Replacement, withNames } from './labels.ts';
 import { Card, Properties } from './layout.tsx';
+import { Failure } from './loaded.tsx';
 import { Text, TextWithCode } from './text.tsx';
 
 type Key = Replacement['keys'][number];
@@ -75,7 +76,7 @@ export function ReplacementCard(props: {
   // The list under review changes only on request, so that an approval covers only what was shown.
   const [reviewed, setReviewed] = useState(latest);
   const [reason, setReason] = useState('');
-  const [answer, setAnswer] = useState<Query<string>>({});
+  const [answer, setAnswer] = useState<{ readonly text?: string; readonly error?: unknown }>({});
   const known = new Set(changesOf(reviewed));
   const isWaiting = latest.keys.some((key) => key.answer === 'waiting');
   const isOutdated = isWaiting && changesOf(latest).some((id) => !known.has(id));
@@ -84,14 +85,14 @@ export function ReplacementCard(props: {
     if (!isWaiting) setAnswer({});
   }, [isWaiting]);
   const decide = async (decision: 'Approved' | 'Denied'): Promise<void> => {
-    setAnswer({ value: 'Sending…' });
+    setAnswer({ text: 'Sending…' });
     const path = { id: latest.id };
     try {
       if (decision === 'Approved') {
         const body = { changes: [...known], reason };
         await connector.call('POST /v1/replacements/{id}/approve', { path, body });
       } else await connector.call('POST /v1/replacements/{id}/deny', { path, body: { reason } });
-      setAnswer({ value: `${decision} for ${nameOf(overview.self)}.` });
+      setAnswer({ text: `${decision} for ${nameOf(overview.self)}.` });
       reload();
       props.announce(`${decision} the host replacement.`);
     } catch (error) {
@@ -108,7 +109,7 @@ export function ReplacementCard(props: {
   const pairs = latest.hosts.map((pair) => `${nameOf(pair.old)} with ${nameOf(pair.new)}`);
   const progress = progressLines(latest, nameOf);
   const missing = (latest.preparations ?? []).map((one) => preparationText(one, nameOf));
-  const isSent = answer.value !== undefined;
+  const isSent = answer.text !== undefined;
   return (
     <Card
       title={`Replace ${joinNames(pairs)}`}
@@ -191,7 +192,7 @@ export function ReplacementCard(props: {
           </button>
         </div>
       )}
-      {isSent && isWaiting && <p class="soft">{answer.value}</p>}
+      {isSent && isWaiting && <p class="soft">{answer.text}</p>}
       {answer.error !== undefined && <Failure error={answer.error} />}
     </Card>
   );

@@ -10,12 +10,15 @@ import type { Connector, Result, Routes } from '../client/types.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
 import { LOCK_TYPE } from '../ucxl/lock-type.ts';
 import { Writer } from './caller.tsx';
-import { HostLink, Loaded, useCluster, useQuery, ViewLink } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { withNames } from './labels.ts';
 import { Card, Properties, Time, Title } from './layout.tsx';
+import { HostLink, ViewLink } from './links.tsx';
+import { Loaded } from './loaded.tsx';
 import { Lookup } from './lookup.tsx';
 import { type Route, withoutSelector } from './route.ts';
 import { SignatureResult } from './signature-result.tsx';
+import { useQuery } from './use-query.tsx';
 import { Verification } from './verification.tsx';
 
 type Metadata = Routes['GET /v1/records/resolve']['result'];

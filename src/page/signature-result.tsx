@@ -12,10 +12,11 @@ import { limitText } from '../base/size-text.ts';
 import { VERIFIER } from '../client/browser/verifier.ts';
 import { fromHex } from '../client/hex.ts';
 import type { Result } from '../client/types.ts';
-import { Failure, ViewLink } from './cluster.tsx';
 import { Command } from './command.tsx';
 import type { Label } from './labels.ts';
 import { Badge, Card, Properties } from './layout.tsx';
+import { ViewLink } from './links.tsx';
+import { Failure } from './loaded.tsx';
 import { Text } from './text.tsx';
 import { useSourceName, Verification } from './verification.tsx';
 

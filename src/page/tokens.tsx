@@ -6,11 +6,13 @@
 import type { JSX } from 'preact';
 import { scopeLabel } from '../auth/scope-label.ts';
 import { counted } from '../base/counted.ts';
-import { Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { ago, tokenLabel } from './labels.ts';
 import { Badge, Card, Time, Title } from './layout.tsx';
+import { Loaded } from './loaded.tsx';
 import { Text } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
+import { useQuery } from './use-query.tsx';
 
 export function TokensView(): JSX.Element {
   const { overview, nameOf, may } = useCluster();

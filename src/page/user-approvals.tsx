@@ -5,101 +5,31 @@
  */
 
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { loginCaller } from '../access/types.ts';
 import { callerName, callerText } from '../base/caller-text.ts';
 import { counted, joinNames } from '../base/counted.ts';
 import { escapeText } from '../base/escape.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { LocalRequest, LocalRequests, LocalReview } from '../client/local-approvals.ts';
-import { decodeError } from '../client/responses.ts';
+import type { LocalReview } from '../client/local-approvals.ts';
 import { useStableRows } from './approvals.tsx';
 import { Caller } from './caller.tsx';
-import { Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { Details } from './details.tsx';
 import { ago, errorText, span } from './labels.ts';
 import { Card } from './layout.tsx';
+import { Loaded } from './loaded.tsx';
+import { callLocal } from './local-server.tsx';
 import { Text } from './text.tsx';
-import { isLocalLogin, storedBearer } from './token.ts';
 import { isPayment, Totals } from './totals.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
+import { useQuery } from './use-query.tsx';
+import type { UserRequest, UserRequests } from './user-requests.tsx';
 
-const POLL_MS = 2_000;
 /** How often a pending payment's totals are read. Each read asks the key's holders. */
 const TOTALS_MS = 10_000;
-/** The most requests that stay listed after their hosts have forgotten them. */
-const MAX_FORGOTTEN = 128;
-
-interface Request extends Omit<LocalRequest, 'state'> {
-  /** `unknown`: it was pending, and has ended without this page seeing how. */
-  readonly state: LocalRequest['state'] | 'unknown';
-  /** Set if the request's host could not be asked, so that this is its last known state. */
-  readonly isOld?: boolean;
-}
-
-export interface UserRequests extends Omit<LocalRequests, 'requests'> {
-  /** The requests that wait for this user. */
-  readonly requests: readonly Request[];
-  readonly all: readonly Request[];
-}
-
 type Announce = (text: string) => void;
-
-async function callLocal<T>(path: string, reason?: string): Promise<T> {
-  const response = await fetch(`/local/approvals${path}`, {
-    headers: { authorization: `Bearer ${storedBearer()}` },
-    ...(reason !== undefined && { method: 'POST', body: reason }),
-  });
-  if (!response.ok) throw decodeError(response.status, await response.text());
-  return response.json();
-}
-
-/** Adds the earlier requests that a listing lacks. Only a host that responds can end a request. */
-function withEarlier(listing: LocalRequests, earlier: readonly Request[]): UserRequests {
-  const listed = new Set(listing.requests.map(({ sessionId }) => sessionId));
-  const missing = earlier.filter(({ sessionId }) => !listed.has(sessionId));
-  // A failure without a host is that of `bzzz ui` itself.
-  const mayStillWait = ({ state, asker, until }: Request): boolean =>
-    state === 'waiting' &&
-    Date.parse(until) > Date.now() &&
-    listing.failures.some(({ peerId = asker }) => peerId === asker);
-  const forgotten = missing
-    .filter((one) => !mayStillWait(one))
-    .slice(0, MAX_FORGOTTEN)
-    .map((one): Request => ({ ...one, state: one.state === 'waiting' ? 'unknown' : one.state }));
-  const old = missing.filter(mayStillWait).map((one): Request => ({ ...one, isOld: true }));
-  const all = [...listing.requests, ...old, ...forgotten].sort(
-    (a, b) => Date.parse(b.since) - Date.parse(a.since),
-  );
-  return { ...listing, all, requests: all.filter((one) => one.state === 'waiting' && one.isMine) };
-}
-
-/** Polls for the requests. There are none unless the page belongs to a login. */
-export function useUserRequests(): UserRequests {
-  const [state, setState] = useState(() =>
-    withEarlier({ requests: [], hosts: [], failures: [] }, []),
-  );
-  useEffect(() => {
-    let isStopped = false;
-    const poll = async (): Promise<void> => {
-      if (isStopped) return;
-      await callLocal<LocalRequests>('').then(
-        (listing) => setState(({ all }) => withEarlier(listing, all)),
-        (thrown: unknown) => {
-          const failures = [{ peerId: undefined, name: 'any host', error: errorText(thrown) }];
-          setState(({ all, hosts }) => withEarlier({ requests: [], hosts, failures }, all));
-        },
-      );
-      setTimeout(poll, POLL_MS);
-    };
-    if (isLocalLogin()) void poll();
-    return () => {
-      isStopped = true;
-    };
-  }, []);
-  return state;
-}
 
 export function UserApprovals({
   of: { requests, all, hosts, failures },
@@ -111,7 +41,7 @@ export function UserApprovals({
   const rows = useStableRows(requests, announce);
   const latest = new Map(all.map((one) => [one.sessionId, one]));
   const shown = new Set(rows.map(({ question }) => question.sessionId));
-  const hostOf = ({ asker }: Request): string =>
+  const hostOf = ({ asker }: UserRequest): string =>
     hosts.find(({ peerId }) => peerId === asker)?.name ?? asker;
   return (
     <>
@@ -141,8 +71,8 @@ export function UserApprovals({
 
 /** The requests that have ended, or that wait for other users. */
 function OtherRequests(props: {
-  readonly all: readonly Request[];
-  readonly hostOf: (request: Request) => string;
+  readonly all: readonly UserRequest[];
+  readonly hostOf: (request: UserRequest) => string;
 }): JSX.Element | null {
   const { shown, button } = useTruncatedList(props.all, 3);
   if (shown.length === 0) return null;
@@ -161,7 +91,7 @@ function OtherRequests(props: {
   );
 }
 
-function Heading(props: { readonly of: Request; readonly host: string }): JSX.Element {
+function Heading(props: { readonly of: UserRequest; readonly host: string }): JSX.Element {
   const { user, key, isDecryption, state, since, until, meta } = props.of;
   const now = new Date().toISOString();
   return (
@@ -184,7 +114,7 @@ function Heading(props: { readonly of: Request; readonly host: string }): JSX.El
   );
 }
 
-function statusText({ state, needs, decisions, isOld }: Request, host: string): string {
+function statusText({ state, needs, decisions, isOld }: UserRequest, host: string): string {
   const by = (wanted: 'approved' | 'denied'): string =>
     joinNames(
       decisions
@@ -210,14 +140,14 @@ function statusText({ state, needs, decisions, isOld }: Request, host: string): 
   }
 }
 
-const Status = (props: { readonly of: Request; readonly host: string }): JSX.Element => (
+const Status = (props: { readonly of: UserRequest; readonly host: string }): JSX.Element => (
   <p class={props.of.state === 'waiting' && !props.of.isOld ? 'soft' : 'name'}>
     <Text of={statusText(props.of, props.host)} />
   </p>
 );
 
 function Row(props: {
-  readonly request: Request;
+  readonly request: UserRequest;
   readonly host: string;
   readonly announce: Announce;
 }): JSX.Element {
@@ -227,7 +157,8 @@ function Row(props: {
   // An ID determines its message, and hosts audit each read of one. They forget it once it has ended.
   const cache = useRef<LocalReview>(null);
   const query = useQuery(sessionId, async () => {
-    if (state === 'waiting') cache.current ??= await callLocal<LocalReview>(`/${sessionId}`);
+    if (state === 'waiting')
+      cache.current ??= await callLocal<LocalReview>(`approvals/${sessionId}`);
     return cache.current;
   });
   return (
@@ -254,14 +185,14 @@ function Row(props: {
         mayApprove={query.value?.needsFile === false}
         isOver={isOver}
         isReachable={!request.isOld}
-        send={(decision, reason) => callLocal(`/${sessionId}/${decision}`, reason)}
+        send={(decision, reason) => callLocal(`approvals/${sessionId}/${decision}`, reason)}
         announce={announce}
       />
     </li>
   );
 }
 
-function PaymentTotals(props: { readonly of: Request; readonly form: string }): JSX.Element {
+function PaymentTotals(props: { readonly of: UserRequest; readonly form: string }): JSX.Element {
   const { keyId, user, state } = props.of;
   const { connector } = useCluster();
   const load = () => connector.call('GET /v1/keys/{name}', { path: { name: keyId } });

@@ -6,13 +6,15 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { counted, joinNames } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
-import { Loaded, useCluster, useQuery } from './cluster.tsx';
+import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { ago, span, type User } from './labels.ts';
 import { Badge, Card, Properties, Title } from './layout.tsx';
+import { Loaded } from './loaded.tsx';
 import { href } from './route.ts';
 import { Text, TextWithCode } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
+import { useQuery } from './use-query.tsx';
 
 type Access = Routes['GET /v1/access']['result'];
 

@@ -339,7 +339,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
         json: { ...real, entries, next: first < 8_000 ? `${first + 2_000}` : null },
       });
     });
-    await inventory.getByRole('button', { name: 'Refresh' }).click();
+    await page.getByRole('button', { name: 'Reload' }).click();
     await inventory.getByText(/^10,?000 of 10,?000/).waitFor();
     expect(await inventory.getByRole('listitem').count()).toBe(50);
     await inventory.getByLabel('State').selectOption('Revoked');
