@@ -80,7 +80,7 @@ export function addMcp(program: Command, act: Act): void {
       'after',
       `
 If a signature still needs approval after 45 seconds, or after --timeout, the sign tool returns
-a result with isError, the status pending, the sessionId, the hosts in waitingFor, and a reason
+a result with isError, the status pending, the sessionId, the users in waitingFor, and a reason
 with the command that approves it. The request stays open for up to 24 hours. Calling sign
 again with the same key and message returns its outcome without a second approval request.
 Canceling the first call or stopping the server cancels the request.`,

@@ -83,7 +83,7 @@ export const JSON_OUTPUT: HelpTable = {
         ['discover, links', 'They print one document per 1,000 results.'],
         [
           'rm',
-          'For a content hash, it lists the hosts that deleted their replica (`gone`), that keep it because another host also stored the content (`kept`), that are offline (`away`), and on which you must run the command too (`held`). `old` is always empty. With `-r`, it lists the `deleted` files, and the `details` of an error add `failed` and `remaining`. With `--purge`, it lists the results for a directory in `files`, and exits with 0 even if hosts are `pending`, or content is `kept` for other files.',
+          'For a content hash, it lists the hosts that deleted their replica (`gone`), that keep it because another host also stored the content (`kept`), that are offline (`away`), and on which you must run the command too (`held`). With `-r`, it lists the `deleted` files, and the `details` of an error add `failed` and `remaining`. With `--purge`, it lists the results for a directory in `files`, and exits with 0 even if hosts are `pending`, or content is `kept` for other files.',
         ],
       ],
     ],
