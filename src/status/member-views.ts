@@ -9,7 +9,7 @@ import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { decodeLeaderCertificate } from '../election/record/certificate.ts';
 import type { ReplacementView } from '../mpc/api/replacements.ts';
-import { memberChangesOf, replaceCommandWithIds } from '../mpc/replacement/underway.ts';
+import { memberChangesOf, replacementApproval } from '../mpc/replacement/underway.ts';
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
@@ -122,6 +122,7 @@ export const replacementOf = (
 export function pendingChangesOf(node: Node): readonly PendingChangeView[] {
   const { endorsements, network, roster } = node;
   const nameOf = (peer: string): string => network.names.reference(peer as PeerId);
+  const hasRecoveryList = node.party.protection.list.length > 0;
   return endorsements.pending().flatMap((pending) => {
     const { change, endorsedBy, waitingFor } = pending;
     if (change.kind === 'recover') return [];
@@ -136,7 +137,7 @@ export function pendingChangesOf(node: Node): readonly PendingChangeView[] {
         pending,
         roster.self,
         nameOf,
-        replacement && replaceCommandWithIds(replacement, nameOf),
+        replacement && replacementApproval(replacement, nameOf, hasRecoveryList),
       ),
     };
   });

@@ -42,6 +42,13 @@ export const OWN_LIST = ' --recovery hosts.txt';
 export const approvalOptions = (hasRecoveryList: boolean): string =>
   `${hasRecoveryList ? OWN_LIST : ''} --no-wait`;
 
+/** The command with which an owner approves a replacement, and the changes of the members in it. */
+export const replacementApproval = (
+  view: Hosts,
+  nameOf: NameLookup,
+  hasRecoveryList: boolean,
+): string => replaceCommandWithIds(view, nameOf) + approvalOptions(hasRecoveryList);
+
 /**
  * Describes a key's progress, without its reason.
  * @param hosts the names of the hosts in `waitingFor`.

@@ -12,7 +12,7 @@ import { compareText } from '../../base/bytes.ts';
 import { withSudo } from '../../base/hints.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
-import { approvalOptions, replaceCommandWithIds } from '../../mpc/replacement/underway.ts';
+import { replaceCommandWithIds, replacementApproval } from '../../mpc/replacement/underway.ts';
 import { type KeyAvailability, MAX_NAMES } from '../../node/key-availability.ts';
 import { peerOf } from '../../roster/endorsement-rules.ts';
 import {
@@ -58,7 +58,7 @@ const subjectOf = ({ change }: MemberChange): string => `${change.kind} ${peerOf
 const replacementCommand = (
   replacement: Pick<ReplacementView, 'hosts'>,
   { nameOf, hasRecoveryList = false }: MemberChanges,
-): string => replaceCommandWithIds(replacement, nameOf) + approvalOptions(hasRecoveryList);
+): string => replacementApproval(replacement, nameOf, hasRecoveryList);
 
 export function describeMemberChanges(
   facts: MemberChanges,
