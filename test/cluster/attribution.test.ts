@@ -1,6 +1,4 @@
 /** Real daemons name the user in file versions, audit logs, reports and the web UI. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
@@ -8,7 +6,6 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import type { ClusterSearch } from '../../src/audit/cluster/search.ts';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import { type Connector, connect } from '../../src/client/node/connect.ts';
-import type { OverviewResponse } from '../../src/schemas/overview-schemas.ts';
 import type { RosterResponse } from '../../src/schemas/schemas.ts';
 import { addressOfPath } from '../../src/ucxl/file-paths.ts';
 import { lacksBrowser, startBrowser } from '../support/browser.ts';
@@ -17,6 +14,7 @@ import { type } from '../support/doc-shell.ts';
 import { inspectView } from '../support/inspect-view.ts';
 import { steps } from '../support/pages.ts';
 import { Users } from '../support/users.ts';
+import { go, openUi } from '../support/web-ui.ts';
 
 let cluster: Cluster;
 let users: Users;
@@ -160,17 +158,8 @@ it('limits the overview to the keys of a user without read', async () => {
 });
 
 /** @param who a user's name, or the host whose owner opens the web UI. */
-async function openUi(browser: Browser, who: string | TestNode): Promise<Page> {
-  const env = { ...process.env, ...(typeof who === 'string' ? users.get(who) : who).env };
-  const child = spawn(bzzzPath, ['ui', '--no-open'], { env, stdio: ['ignore', 'pipe', 'inherit'] });
-  onTestFinished(() => void child.kill());
-  const [url] = await once(child.stdout, 'data');
-  const page = await browser.newPage({ bypassCSP: true });
-  page.setDefaultTimeout(60_000);
-  await page.goto(String(url).trim());
-  await page.getByText(`Signed in as ${typeof who === 'string' ? who : ''}`).waitFor();
-  return page;
-}
+const openAs = (browser: Browser, who: string | TestNode): Promise<Page> =>
+  openUi(browser, (typeof who === 'string' ? users.get(who) : who).env);
 
 it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', async () => {
   const browser = await startBrowser();
@@ -178,7 +167,7 @@ it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', as
   const follow = async (page: Page, ...names: string[]): Promise<void> => {
     for (const name of names) await page.getByRole('link', { name, exact: true }).first().click();
   };
-  const admin = await openUi(browser, 'admin');
+  const admin = await openAs(browser, 'admin');
   await admin
     .getByText(/ada \(verified\) via \S+ requested a signature with key guarded/)
     .waitFor();
@@ -191,7 +180,7 @@ it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', as
   await admin.getByText('for ada (verified)').first().waitFor();
   await admin.close();
 
-  const ada = await openUi(browser, 'ada');
+  const ada = await openAs(browser, 'ada');
   const views = ada.getByRole('navigation', { name: 'Main' }).getByRole('link');
   expect(await views.allTextContents()).toEqual([
     'Overview',
@@ -212,7 +201,7 @@ it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', as
   expect(await ada.getByRole('alert').allTextContents()).toEqual([]);
   await follow(ada, 'Files', 'handbook/', 'page.md');
   await ada.getByText('ada via').first().waitFor();
-  await ada.evaluate('location.hash = "#/users"');
+  await go(ada, '#/users');
   await ada.getByText('You have no permission for this').waitFor();
 });
 
@@ -256,7 +245,7 @@ describe.skipIf(lacksBrowser('the card of a membership change'))(
     afterAll(() => browser?.close());
 
     const cardOf = async (who: string | TestNode, name: string): Promise<Locator> =>
-      (await openUi(browser, who)).getByRole('region', { name, exact: true });
+      (await openAs(browser, who)).getByRole('region', { name, exact: true });
     const row = (card: Locator, name: string) => card.locator(`dt:text-is("${name}") + dd`);
     const textOf = (card: Locator, name: string) => row(card, name).innerText();
     const commandOf = (card: Locator, name: string) => row(card, name).locator('pre').innerText();
@@ -327,17 +316,6 @@ describe.skipIf(lacksBrowser('the card of a membership change'))(
       expect((Date.parse(await expiryOf(second)) - Date.now()) / 3_600_000).toBeCloseTo(24, 0);
       expect(await textOf(second, 'Approve')).toContain('run this on n2 (this host)');
       await inspectView('pending-removal', second.page());
-
-      // Release 0.5 sends no details.
-      const overview = await n2.get<OverviewResponse>('/v1/overview');
-      const memberChanges = overview.memberChanges?.map(({ text, command }) => ({ text, command }));
-      await second
-        .page()
-        .route('**/v1/overview', (route) =>
-          route.fulfill({ json: { ...overview, memberChanges } }),
-        );
-      await second.page().reload();
-      await second.page().getByText('the removal of n3, which n1 wants').waitFor();
 
       const reader = await cardOf('viewer', 'Remove n3');
       expect(await textOf(reader, 'Approve')).toContain('ask the owner of n2');

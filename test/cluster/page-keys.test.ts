@@ -1,5 +1,4 @@
 /** The web UI's views of keys, approvals and certificates, in a real browser with real daemons. */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -21,11 +20,12 @@ import { testCsr } from '../ca/support.ts';
 import { psbtOf } from '../formats/bitcoin-requests.ts';
 import { awaitPendingChange } from '../support/approvals.ts';
 import { lacksBrowser, startBrowser } from '../support/browser.ts';
-import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
+import { Cluster, until } from '../support/cluster.ts';
 import { startDnsServer } from '../support/dns-server.ts';
 import { inspectView } from '../support/inspect-view.ts';
 import { FEE, solanaTransfer } from '../support/solana-transfer.ts';
 import { Users } from '../support/users.ts';
+import { card, expectText, go, openUi, WAIT } from '../support/web-ui.ts';
 
 const GUARDED = {
   'wallet-ethereum': {
@@ -45,7 +45,6 @@ const CERTIFICATES = 30;
 /** The real certificates on each page of the inventory, which has 2,000 rows. */
 const PER_PAGE = 10;
 const FILLERS = 2_000 - PER_PAGE;
-const WAIT = { timeout: 60_000 };
 
 let cluster: Cluster;
 let users: Users;
@@ -57,26 +56,8 @@ let shop: ReturnType<typeof connect>;
 let owner: Page;
 let approver: Page;
 const records = new Map<string, { TXT: string[] }>();
-const servers: ChildProcess[] = [];
+const tabs = new AsyncDisposableStack();
 
-async function openUi({ env }: Pick<TestNode, 'env'>): Promise<Page> {
-  const child = spawn(bzzzPath, ['ui', '--no-open'], {
-    env: { ...process.env, ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  servers.push(child);
-  const [url] = await once(child.stdout, 'data');
-  const page = await browser.newPage({ bypassCSP: true });
-  page.setDefaultTimeout(WAIT.timeout);
-  await page.goto(String(url).trim());
-  await page.getByText(/^Signed in /).waitFor();
-  return page;
-}
-
-const go = (page: Page, fragment: string) =>
-  page.evaluate(`location.hash = ${JSON.stringify(fragment)}`);
-const card = (page: Page, name: string) => page.getByRole('region', { name, exact: true });
-const shows = (part: Locator) => expect.poll(() => part.innerText(), WAIT);
 const keyOf = (name: string) => cluster.founder.get<KeyView>(`/v1/keys/${name}`);
 
 /** Returns the row of a pending request, once it shows the message. */
@@ -157,14 +138,15 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     const tokens = [readFileSync(file, 'utf8')];
     shop = connect({ tokens, endpoints: [cluster.node(1).name], backend: 'real' });
     browser = await startBrowser();
-    [owner, approver] = await Promise.all([openUi(founder), openUi(users.get('ada'))]);
+    const open = (env: NodeJS.ProcessEnv) => openUi(browser, env, (close) => tabs.defer(close));
+    [owner, approver] = await Promise.all([open(founder.env), open(users.get('ada').env)]);
   }, 600_000);
   afterAll(async () => {
     await browser?.close();
-    for (const server of servers) server.kill();
     await shop?.close();
     await cluster?.stop();
     await dns?.stop();
+    await tabs.disposeAsync();
   });
 
   it('keeps every character that is typed into the key search', async () => {
@@ -193,7 +175,7 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
       const { stdout } = await cluster.founder.cli(['key', 'export', name, '--format', format]);
       expect(stdout).toMatch(/^\w{32,}\n$/);
       await go(owner, href('keys', name));
-      await shows(owner.getByRole('main')).toContain(stdout.trim());
+      await expectText(owner.getByRole('main')).toContain(stdout.trim());
     }
   });
 
@@ -205,21 +187,23 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     ] as const) {
       await go(approver, href('keys', name));
       await approver.getByRole('heading', { name }).waitFor();
-      await shows(approver.getByRole('main')).toContain('This address cannot pay');
+      await expectText(approver.getByRole('main')).toContain('This address cannot pay');
       await approver.getByLabel('Derivation path').pressSequentially(PATH, { delay: 200 });
-      await shows(approver.getByRole('main')).toContain(
+      await expectText(approver.getByRole('main')).toContain(
         deriveAddress(chain, await keyOf(name), PATH),
       );
     }
     const address = card(approver, 'Taproot address');
     await address.getByLabel('Network').selectOption('testnet');
     const key = await keyOf('wallet-bitcoin');
-    await shows(address).toContain(deriveAddress('taproot', key, PATH, { network: 'testnet' }));
+    await expectText(address).toContain(
+      deriveAddress('taproot', key, PATH, { network: 'testnet' }),
+    );
     expect(await address.innerText()).not.toContain('cannot pay');
     await inspectView('key-address', approver);
     await address.getByLabel('Derivation path').fill('m/1/7');
     expect(await address.innerText()).not.toContain('tb1p');
-    await shows(address).toContain('is not allowed to sign at m/1/7');
+    await expectText(address).toContain('is not allowed to sign at m/1/7');
   });
 
   it("offers only the formats that a key's rules allow", async () => {
@@ -233,10 +217,10 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
 
   it('tells a limited user that other keys and certificate authorities are hidden', async () => {
     await go(approver, href('certificates'));
-    await shows(approver.getByRole('main')).toContain('Your permissions hide any certificate');
+    await expectText(approver.getByRole('main')).toContain('Your permissions hide any certificate');
     expect(await approver.getByRole('main').innerText()).not.toMatch(/No certificate|cert init/);
     await go(approver, href('keys'));
-    await shows(card(approver, '4 keys')).toContain('Your permissions hide any other keys');
+    await expectText(card(approver, '4 keys')).toContain('Your permissions hide any other keys');
   });
 
   /** Checks a payment's row against `session show`, and approves it. */
@@ -248,7 +232,7 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
       expect(shown).toContain(recipient);
       expect(shown).toContain(amount);
     }
-    await shows(row).toContain(remaining);
+    await expectText(row).toContain(remaining);
     const shown = await row.innerText();
     await inspectView(`payment-${amount.split(' ')[1]}`, approver);
     await row.getByRole('button', { name: /^Approve/ }).click();
@@ -307,8 +291,8 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     const remaining = Array.from(stdout.matchAll(/^ +remaining +(.+)$/gm), ([, text]) => text);
     expect(remaining).toHaveLength(2);
     await go(owner, href('keys', 'wallet-solana'));
-    await shows(owner.getByRole('main')).toContain(remaining[0]);
-    await shows(card(owner, 'Remaining totals')).toContain(`${remaining[1]}, for user shop`);
+    await expectText(owner.getByRole('main')).toContain(remaining[0]);
+    await expectText(card(owner, 'Remaining totals')).toContain(`${remaining[1]}, for user shop`);
     await inspectView('key-totals', owner);
   });
 
@@ -332,12 +316,12 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
       [expired, 'Expired without enough approvals.'],
     ] as const;
     for (const [row, outcome] of outcomes) {
-      await shows(row).not.toMatch(/needs \d|expires in/);
+      await expectText(row).not.toMatch(/needs \d|expires in/);
       expect(await row.innerText()).toContain(outcome);
     }
     await approver.reload();
     for (const [, outcome] of outcomes)
-      await shows(card(approver, 'Recent requests')).toContain(outcome);
+      await expectText(card(approver, 'Recent requests')).toContain(outcome);
     await inspectView('request-outcomes', approver);
   });
 
@@ -349,10 +333,10 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     await row.getByText('requests new holders or rules').waitFor();
     const { sessionId } = await awaitPendingChange(cluster.founder, 'spare');
     await cluster.node(2).post(`/v1/sessions/${sessionId}/deny`, { reason: 'too slow' });
-    const shown = row.getByText(/^Not applied: denied by .*too slow|no longer pending/).waitFor();
+    const shown = row.getByText(/^Not applied: denied by .*too slow/).waitFor();
     await cluster.founder.post(`/v1/sessions/${sessionId}/deny`, { reason: 'too slow' });
     await shown;
-    expect(await row.innerText()).not.toMatch(/session approve|expires in|no longer pending/);
+    expect(await row.innerText()).not.toMatch(/session approve|expires in/);
     await refusal;
   });
 
@@ -369,7 +353,7 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     await host.kill('SIGCONT');
     expect(shown).toContain(`Pending when ${host.name} last responded`);
     expect(isDisabled).toBe(true);
-    await shows(row).toContain('needs 1 more approval');
+    await expectText(row).toContain('needs 1 more approval');
     await row.getByRole('button', { name: /^Approve/ }).click();
     expect(await signing).toMatchObject({
       decisions: [{ by: 'login ada', reason: 'checked the build log' }],
@@ -427,12 +411,12 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     it('lists those that expire soon as `cert ls --expiring` does', async () => {
       await go(owner, href('certificates', 'fleet'));
       const inventory = card(owner, 'Inventory');
-      await shows(inventory).toMatch(/of 6,?000 certificates/);
+      await expectText(inventory).toMatch(/of 6,?000 certificates/);
       expect((await namesIn(inventory)).slice(0, 2)).toEqual(['first.lab', 'revoked.lab']);
       await inventory.getByRole('combobox').selectOption('Expiring within 14 days');
       const expected = await expiring('--ca', 'fleet');
       expect(expected).toHaveLength(8);
-      await shows(inventory).toContain('8 certificates found');
+      await expectText(inventory).toContain('8 certificates found');
       await showAll(inventory);
       expect((await namesIn(inventory)).sort()).toEqual(expected.sort());
     });
@@ -454,7 +438,7 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
         String(BigInt(`0x${serial}`)),
       ]) {
         await inventory.getByRole('searchbox').fill('nothing');
-        await shows(inventory).toMatch(/^0 of /m);
+        await expectText(inventory).toMatch(/^0 of /m);
         await inventory.getByRole('searchbox').fill(typed);
         await expect.poll(() => namesIn(inventory), { ...WAIT, message: typed }).toEqual(names);
       }
@@ -462,7 +446,7 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
 
     it('lists the certificates of all CAs by expiry, including one from ACME', async () => {
       await go(owner, href('certificates'));
-      await shows(owner.getByRole('main')).toContain('wiki.lab');
+      await expectText(owner.getByRole('main')).toContain('wiki.lab');
       const list = card(owner, 'Expiring certificates');
       const acme = await list.getByRole('listitem').filter({ hasText: 'wiki.lab' }).innerText();
       expect(acme).toMatch(/Requested by ACME account .* CA tls/);
@@ -490,7 +474,7 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
       });
       onTestFinished(() => owner.unrouteAll({ behavior: 'wait' }));
       await owner.reload();
-      await shows(row).toContain('Expires in 1d 23h');
+      await expectText(row).toContain('Expires in 1d 23h');
     });
   });
 
@@ -502,7 +486,7 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     await removed.kill();
     await go(owner, href('keys'));
     const row = owner.getByRole('listitem').filter({ hasText: /^all-three/ });
-    await shows(row).toContain('n3 (removed)');
+    await expectText(row).toContain('n3 (removed)');
     await expect
       .poll(async () => {
         const { redundancy } = await keyOf('all-three');
@@ -513,6 +497,6 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     expect(await row.innerText()).not.toContain('back online');
     await inspectView('removed-holder', owner);
     await row.getByRole('link').click();
-    await shows(card(owner, 'Holders').getByRole('listitem').last()).toMatch(/Removed$/);
+    await expectText(card(owner, 'Holders').getByRole('listitem').last()).toMatch(/Removed$/);
   });
 });

@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Browser, Locator, Page } from 'playwright-core';
+import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { ReplacementView } from '../../src/mpc/api/replacements.ts';
 import type { OverviewResponse } from '../../src/schemas/overview-schemas.ts';
@@ -13,21 +13,14 @@ import { inspectView } from '../support/inspect-view.ts';
 import { lacks } from '../support/programs.ts';
 import { protect } from '../support/recovery.ts';
 import { Users } from '../support/users.ts';
-import { openUi, startUi } from '../support/web-ui.ts';
+import { card, expectText, go, openUi, startUi, WAIT } from '../support/web-ui.ts';
 
 let cluster: Cluster;
 let users: Users;
 let browser: Browser;
 
-const WAIT = { timeout: 60_000 };
-
 const asOwner = (node = cluster.founder) => openUi(browser, node.env);
 const asUser = (name: string) => openUi(browser, users.get(name).env);
-const card = (page: Page, name: string | RegExp) => page.getByRole('region', { name, exact: true });
-const go = (page: Page, fragment: string) =>
-  page.evaluate(`location.hash = ${JSON.stringify(fragment)}`);
-/** Polls the text as it is rendered, which includes the effects of the style sheet. */
-const textOf = (locator: Locator) => expect.poll(() => locator.innerText(), WAIT);
 
 /** Stops hosts until the test ends. */
 async function stop(...nodes: TestNode[]): Promise<void> {
@@ -131,7 +124,7 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
   });
 
   it('tells a tab how to reopen it after a restart of `bzzz ui`', async () => {
-    const start = (port: number) => startUi(cluster.founder.env, '--port', String(port));
+    const start = (port: number) => startUi(cluster.founder.env, ['--port', String(port)]);
     const port = await freePort();
     const first = await start(port);
     await using page = await browser.newPage();
@@ -155,16 +148,13 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
     const auditor = page.locator('main').getByText('auditor', { exact: true });
     await auditor.waitFor();
     await page.route('**/v1/access', (route) => route.abort());
-    await page
-      .getByText(/^This data is old|is not responding/)
-      .first()
-      .waitFor();
+    await page.getByText(/^This data is old/).waitFor();
     expect(await auditor.count()).toBe(1);
-    await textOf(page.locator('header')).toContain('Old data');
+    await expectText(page.locator('header')).toContain('Old data');
     await inspectView('old-view', page);
     await page.unroute('**/v1/access');
     await page.getByText(/^This data is old/).waitFor({ state: 'detached' });
-    await textOf(page.locator('header')).toMatch(/Updated (just now|\d+s ago)/);
+    await expectText(page.locator('header')).toMatch(/Updated (just now|\d+s ago)/);
   });
 
   describe('when two of three holders are stopped', () => {
@@ -178,14 +168,14 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
     it('says that no key can sign, in the words of `status`', async () => {
       const page = await asOwner();
       await card(page, 'Hosts').getByText('No leader', { exact: true }).waitFor();
-      await textOf(page.locator('header')).toContain('1 key cannot sign');
+      await expectText(page.locator('header')).toContain('1 key cannot sign');
       expect(await page.locator('main').innerText()).not.toMatch(/signing (still )?works/i);
       const reason = 'only 1 of the 2 voters required for a quorum is connected';
-      await textOf(card(page, 'Hosts')).toContain(reason);
+      await expectText(card(page, 'Hosts')).toContain(reason);
       expect((await cluster.founder.cli(['status'])).stdout.replace(/\s+/g, ' ')).toContain(reason);
       await inspectView('two-stopped', page);
       await go(page, '#/hosts/n1');
-      await textOf(card(page, 'Details')).toContain('1 of its keys cannot sign');
+      await expectText(card(page, 'Details')).toContain('1 of its keys cannot sign');
     });
 
     it('shows all of the health of the components', async () => {
@@ -205,7 +195,7 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
   describe('when the daemon of its own socket is stopped', () => {
     it('marks the data as old, shows no host as ready, and recovers', async () => {
       const page = await asOwner();
-      await textOf(card(page, 'Hosts')).toContain('leader for');
+      await expectText(card(page, 'Hosts')).toContain('leader for');
       await stop(cluster.founder);
       await page.getByText('Connection lost').waitFor();
       expect(await card(page, 'Hosts').innerText()).not.toMatch(/Ready|leader for/);
@@ -214,8 +204,8 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
       expect(text).not.toContain('components are healthy');
       await inspectView('own-daemon-stopped', page);
       await cluster.founder.start();
-      await textOf(card(page, 'Hosts')).not.toMatch(/Unknown/);
-      await textOf(page.locator('header')).toContain('1 key can sign');
+      await expectText(card(page, 'Hosts')).not.toMatch(/Unknown/);
+      await expectText(page.locator('header')).toContain('1 key can sign');
     });
 
     it('loads a view that failed meanwhile once the daemon is back', async () => {
@@ -230,7 +220,7 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
       await page.locator('.loading').waitFor({ state: 'detached' });
       await cluster.founder.start();
       await page.getByText('Connection lost').waitFor({ state: 'detached' });
-      await textOf(page.locator('main')).not.toMatch(/control\.sock/i);
+      await expectText(page.locator('main')).not.toMatch(/control\.sock/i);
       await page.locator('main tbody tr').first().waitFor();
     });
 
@@ -238,7 +228,7 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
       const page = await asOwner();
       await stop(cluster.founder);
       await page.getByText('Connection lost').waitFor();
-      await textOf(page.locator('body')).toContain('The daemon is not running');
+      await expectText(page.locator('body')).toContain('The daemon is not running');
       await go(page, '#/users');
       await page.getByText(/^Error: /).waitFor();
       expect(await page.locator('body').innerText()).not.toContain('no such file');
@@ -249,7 +239,7 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
     const page = await asOwner();
     await page.route('**/v1/access', (route) => route.abort());
     await go(page, '#/users');
-    await textOf(page.locator('main').getByRole('alert')).toMatch(/http:/i);
+    await expectText(page.locator('main').getByRole('alert')).toMatch(/http:/i);
     expect(await page.locator('main').innerText()).toContain('http://127.0.0.1');
   });
 
@@ -268,13 +258,15 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
       });
     });
 
-    it('shows the same command in the card and in the remaining steps', async () => {
+    it('shows the same command in the card, in the remaining steps and in `bzzz roster`', async () => {
       const page = await asOwner();
       const commandIn = async (name: string | RegExp) =>
         /sudo bzzz roster replace .*/.exec(await card(page, name).innerText())?.[0];
       const expected = await commandIn('Remaining steps');
       expect(expected).toContain('--recovery hosts.txt');
       expect(await commandIn(/^Remove n3/)).toBe(expected);
+      const { stdout, stderr } = await cluster.founder.cli(['roster']);
+      expect((stdout + stderr).replace(/\s+/g, ' ')).toContain(expected);
     });
 
     describe('whose old host is removed', () => {
@@ -302,10 +294,10 @@ describe.skipIf(lacksBrowser('the web UI during outages'))('the web UI', () => {
         const page = await asOwner();
         const replacement = card(page, /^Replace n3/);
         await replacement.getByRole('button', { name: 'Approve replacement' }).click();
-        await textOf(replacement).toMatch(/approved by .*n1/);
-        await textOf(replacement).toContain('The owner of n1 must add n4 to its recovery list');
-        await textOf(replacement).toContain('1 key waiting for a missing step on');
-        await textOf(card(page, 'Remaining steps')).toContain('hosts.txt');
+        await expectText(replacement).toMatch(/approved by .*n1/);
+        await expectText(replacement).toContain('The owner of n1 must add n4 to its recovery list');
+        await expectText(replacement).toContain('1 key waiting for a missing step on');
+        await expectText(card(page, 'Remaining steps')).toContain('hosts.txt');
         await inspectView('replacement-missing-step', page);
       });
     });

@@ -16,6 +16,7 @@ import { bzzzPath, Cluster, projectRoot, type TestNode, until } from '../support
 import { freePort } from '../support/free-port.ts';
 import { inspectView } from '../support/inspect-view.ts';
 import { Users } from '../support/users.ts';
+import { card, go, openUi, WAIT } from '../support/web-ui.ts';
 
 const HTML = '<img src=x onerror=alert(1)>';
 
@@ -23,36 +24,15 @@ let browser: Browser;
 
 /** Runs `bzzz ui` in the environment of a host's owner or of a user, and opens a view. */
 async function open({ env }: Pick<TestNode, 'env'>, fragment: string): Promise<Page> {
-  const child = spawn(bzzzPath, ['ui', '--no-open'], {
-    env: { ...process.env, ...env },
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  onTestFinished(() => void child.kill());
-  const [url] = await once(child.stdout, 'data');
-  // Without the content security policy, axe can be injected, and so could hostile markup.
-  const page = await browser.newPage({ bypassCSP: true });
-  const problems: string[] = [];
-  page.on('pageerror', (error) => problems.push(String(error)));
-  page.on('dialog', (dialog) => problems.push(dialog.message()));
-  onTestFinished(async () => {
-    await page.close();
-    expect(problems).toEqual([]);
-  });
-  page.setDefaultTimeout(60_000);
-  await page.goto(String(url).trim());
-  await page.getByText(/^Signed in /).waitFor();
+  const page = await openUi(browser, env);
   await go(page, fragment);
   return page;
 }
 
-const go = (page: Page, fragment: string) =>
-  page.evaluate(`location.hash = ${JSON.stringify(fragment)}`);
-const card = (page: Page, name: string) => page.getByRole('region', { name, exact: true });
 const link = (page: Page, name: string) => page.getByRole('link', { name, exact: true });
 const events = (page: Page, action: string) =>
   page.getByRole('row').filter({ has: page.getByRole('button', { name: action, exact: true }) });
-const expectCount = (of: Locator, count: number) =>
-  expect.poll(() => of.count(), { timeout: 60_000 }).toBe(count);
+const expectCount = (of: Locator, count: number) => expect.poll(() => of.count(), WAIT).toBe(count);
 
 async function resolve(page: Page, address: string): Promise<void> {
   await page.getByLabel('UCXL address or path').fill(address);

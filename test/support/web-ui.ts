@@ -1,17 +1,26 @@
 /** Opens the web UI as a user does, through `bzzz ui`. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import type { Browser, Page } from 'playwright-core';
-import { onTestFinished } from 'vitest';
+import type { Browser, Locator, Page } from 'playwright-core';
+import { expect, onTestFinished } from 'vitest';
 import { bzzzPath } from './cluster.ts';
 
-export interface UiProcess {
+export const WAIT = { timeout: 60_000 };
+
+interface UiProcess {
   readonly url: string;
   stop(): Promise<void>;
 }
 
-/** Runs `bzzz ui` until the test ends. */
-export async function startUi(env: NodeJS.ProcessEnv, ...options: string[]): Promise<UiProcess> {
+/** Registers a function that releases a resource. */
+type Defer = (cleanUp: () => Promise<void>) => void;
+
+/** Runs `bzzz ui`, by default until the test ends. */
+export async function startUi(
+  env: NodeJS.ProcessEnv,
+  options: readonly string[] = [],
+  defer: Defer = onTestFinished,
+): Promise<UiProcess> {
   const child = spawn(bzzzPath, ['ui', '--no-open', ...options], {
     env: { ...process.env, ...env },
   });
@@ -24,7 +33,7 @@ export async function startUi(env: NodeJS.ProcessEnv, ...options: string[]): Pro
     child.kill();
     await exit;
   };
-  onTestFinished(stop);
+  defer(stop);
   const url = await Promise.race([
     once(child.stdout, 'data').then(([text]) => String(text).trim()),
     exit.then(() => undefined),
@@ -33,14 +42,36 @@ export async function startUi(env: NodeJS.ProcessEnv, ...options: string[]): Pro
   return { url, stop };
 }
 
-/** Runs `bzzz ui` and opens its URL, until the test ends. */
-export async function openUi(browser: Browser, env: NodeJS.ProcessEnv): Promise<Page> {
-  const { url } = await startUi(env);
-  // The content security policy would keep axe out.
+/**
+ * Runs `bzzz ui` and opens its URL, by default until the test ends. An uncaught error or a dialog on
+ * the page fails the test.
+ */
+export async function openUi(
+  browser: Browser,
+  env: NodeJS.ProcessEnv,
+  defer: Defer = onTestFinished,
+): Promise<Page> {
+  const { url } = await startUi(env, [], defer);
+  // Without the content security policy, axe can be injected, and so could hostile markup.
   const page = await browser.newPage({ bypassCSP: true });
-  onTestFinished(() => page.close());
-  page.setDefaultTimeout(60_000);
+  const problems: string[] = [];
+  page.on('pageerror', (error) => problems.push(String(error)));
+  page.on('dialog', (dialog) => problems.push(dialog.message()));
+  defer(async () => {
+    await page.close();
+    expect(problems).toEqual([]);
+  });
+  page.setDefaultTimeout(WAIT.timeout);
   await page.goto(url);
   await page.getByText(/^Signed in /).waitFor();
   return page;
 }
+
+export const go = (page: Page, fragment: string) =>
+  page.evaluate(`location.hash = ${JSON.stringify(fragment)}`);
+
+export const card = (page: Page, name: string | RegExp): Locator =>
+  page.getByRole('region', { name, exact: true });
+
+/** Polls the text as it is rendered, which includes the effects of the style sheet. */
+export const expectText = (part: Locator) => expect.poll(() => part.innerText(), WAIT);
