@@ -91,6 +91,19 @@ describe('the proxy', () => {
     }
   });
 
+  it("uses the socket's full rights to read a key, but for nothing near it", async () => {
+    expect(statuses(await send('GET /v1/keys/release', '\r\n'))).toEqual([200]);
+    for (const target of [
+      'GET /v1/keys/../config',
+      'GET /v1/keys/release/../../config',
+      'GET /v1/keys/release\\..\\..\\config',
+      'GET /v1/config?GET%20/v1/keys/release',
+      'POST /v1/keys/release/stop',
+    ]) {
+      expect(statuses(await send(target, '\r\n'))[0], target).toBeOneOf([400, 403]);
+    }
+  });
+
   it.each([chunked, counted])('forwards a body in either framing', async (framing) => {
     const deny = async (body: string) =>
       statuses(
@@ -120,6 +133,22 @@ it.each([
   const socket = user === 'owner' ? host.path : host.groupPath;
   const response = await host.call('POST', '/v1/replacements/aa/deny', {}, headers, socket);
   expect(response.status).toBe(status);
+});
+
+it("reads the hosts' audit logs only for a GET of its own page", async () => {
+  const logHosts = vi.fn(() => Promise.reject(new Error('no hosts')));
+  const ui = await serveUi(async () => h.path, 0, { used: vi.fn(), reused: vi.fn() }, logHosts);
+  onTestFinished(() => ui.stop());
+  const bearer = bearerOf(parseToken(await (await redeem(new URL(ui.url))).text()));
+  const headers = { authorization: `Bearer ${bearer}` };
+  const read = async (init: RequestInit) =>
+    (await fetch(new URL('/local/audit', ui.url), init)).status;
+  expect(await read({})).toBe(401);
+  expect(await read({ headers: { ...headers, origin: 'http://other.example' } })).toBe(403);
+  await read({ headers, method: 'POST' });
+  expect(logHosts).not.toHaveBeenCalled();
+  await read({ headers });
+  expect(logHosts).toHaveBeenCalledOnce();
 });
 
 it('forwards only reads and decisions to a remote host, whatever the token allows', async () => {
