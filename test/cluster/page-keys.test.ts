@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
 import type { CertificateEntry, CertificatePage } from '../../src/ca/api-schemas.ts';
+import { Liveness } from '../../src/client/liveness.ts';
 import { deriveAddress, derivePublicKey } from '../../src/client/wallets/addresses.ts';
 import { connect } from '../../src/daemon/connector.ts';
 import { taprootScript } from '../../src/formats/bitcoin-address.ts';
@@ -341,6 +342,9 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
   });
 
   it('keeps a request pending, with the typed reason, while its host is paused', async () => {
+    // The requester would notice the pause as soon as the page does, and send a new request.
+    const liveness = vi.spyOn(Liveness.prototype, 'watch').mockReturnValue(() => {});
+    onTestFinished(() => liveness.mockRestore());
     const signing = signText('paused host');
     const row = await pendingRow('paused host');
     await row.getByRole('textbox').fill('checked the build log');
