@@ -27,7 +27,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/mpc/keys/',
     'src/mpc/legacy/retirement.ts',
     'src/mpc/proposal.ts',
-    'src/mpc/signing-options.ts',
+    'src/mpc/signing-option-schemas.ts',
     'src/mpc/key-config.ts',
     'src/roster/entry.ts',
     'src/roster/genesis.ts',
