@@ -121,7 +121,7 @@ describe.skipIf(lacks('python3') || lacks('jq') || lacks('curl') || lacks('opens
         );
       const bzzz = (args: string) => shell(`bzzz --token-file fleet.login ${args}`);
       const configure = (workMs: number) => bzzz(`put fleet/config - <<< '{"workMs": ${workMs}}'`);
-      const submitted = shell(steps('fleet:submit'));
+      const submitted = shell(`${steps('fleet:submit')}\nwait $!`);
       await reach(20);
 
       // Jobs become slow, so that the workers die with a claim, and not between a commit and its line.
