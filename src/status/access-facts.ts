@@ -26,6 +26,8 @@ export type AccessProblem = (typeof ACCESS_PROBLEMS)[number];
 export interface AccessFacts {
   readonly list: AccessList | undefined;
   readonly isRestored: boolean;
+  /** Whether a member reports a list, even if this host has not had time to catch up. */
+  readonly isReported: boolean;
   /** By host, including this one. */
   readonly problems: ReadonlyMap<PeerId, AccessProblem>;
 }
@@ -48,13 +50,14 @@ export function accessFacts(view: AccessView): AccessFacts {
     const problem = view.isSettled(peer) ? peerProblem(view, peer, report) : undefined;
     if (problem !== undefined) problems.set(peer, problem);
   }
-  return { list: replica.current?.list, isRestored, problems };
+  return { list: replica.current?.list, isRestored, isReported: isReported(replica), problems };
 }
+
+const isReported = ({ reports }: Replica): boolean => reports.values().some(({ head }) => head);
 
 function ownProblem({ self, replica, hasAddress }: AccessView): AccessProblem | undefined {
   const mode = modeOf(replica);
-  if (mode === 'none')
-    return [...replica.reports.values()].some(({ head }) => head) ? 'missing' : undefined;
+  if (mode === 'none') return isReported(replica) ? 'missing' : undefined;
   if (mode === 'suspended') return 'suspended';
   // Without offers, the mode means that most members differ, and each of those is reported.
   if (mode === 'forked' && replica.offers.size > 0) return 'fork';

@@ -107,7 +107,7 @@ function checklistFacts(
   return {
     isHardened: roster.view.hardenedAt !== undefined,
     accessList: access?.list,
-    hasAccessProblem: Boolean(access?.problems.size),
+    isListInUse: Boolean(access?.problems.size || access?.isReported),
     keys: keys.map(({ key, health }) => ({
       name: health.reference,
       isGuarded: key.guard !== undefined,

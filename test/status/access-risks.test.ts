@@ -94,6 +94,12 @@ it.each([
   expect(findings(factsOf(replica, { isSettled: () => false }))).toEqual([]);
 });
 
+it('knows that the cluster has a list before this host reports that it lacks it', () => {
+  const isReported = (head: SignedList | null) =>
+    factsOf(hears(host(), head), { isSettled: () => false }).access?.isReported;
+  expect([isReported(first), isReported(null)]).toEqual([true, false]);
+});
+
 it('reports a restore at once', () => {
   const facts = factsOf(
     { ...host(first), suspension: { cause: 'restore' } },

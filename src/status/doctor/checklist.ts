@@ -48,8 +48,8 @@ interface ChecklistHost {
 export interface ChecklistFacts {
   readonly isHardened: boolean;
   readonly accessList: AccessList | undefined;
-  /** Whether a finding reports that an access list is missing, suspended or forked. */
-  readonly hasAccessProblem: boolean;
+  /** Whether the cluster has an access list, even if it is missing or suspended on this host. */
+  readonly isListInUse: boolean;
   /** The keys in use, including those of CAs. */
   readonly keys: readonly ChecklistKey[];
   /** The keys that one host may have forged before the hardening. */
@@ -77,9 +77,9 @@ const argumentFor = (keys: Named): string => (keys.length === 1 ? namesOf(keys) 
 const hostsWith = ({ hosts }: ChecklistFacts, gap: HostGap): readonly ChecklistHost[] =>
   hosts.filter(({ gaps }) => gaps?.includes(gap));
 
-function administrators({ accessList, hasAccessProblem }: ChecklistFacts): Note | undefined {
+function administrators({ accessList, isListInUse }: ChecklistFacts): Note | undefined {
   if (accessList === undefined) {
-    if (hasAccessProblem) return undefined;
+    if (isListInUse) return undefined;
     return {
       id: 'no-access-list',
       text: 'the cluster has no access list, so it has no users and cannot guard keys',

@@ -41,7 +41,7 @@ const key = (name: string, changes: Partial<ChecklistKey> = {}): ChecklistKey =>
 
 const SAFE: ChecklistFacts = {
   isHardened: true,
-  hasAccessProblem: false,
+  isListInUse: false,
   accessList: listOf(admin('ada'), admin('max')),
   keys: [key('release')],
   unverifiedKeys: [],
@@ -147,7 +147,7 @@ it('is content with two hosts that save snapshots, or with the only host', () =>
 });
 
 it('leaves a list that is missing only on this host to its finding', () => {
-  expect(lines({ accessList: undefined, hasAccessProblem: true })).toEqual([]);
+  expect(lines({ accessList: undefined, isListInUse: true })).toEqual([]);
 });
 
 it('has one note of each kind for a new cluster with 1,000 keys, equal on every host', () => {
@@ -155,7 +155,7 @@ it('has one note of each kind for a new cluster with 1,000 keys, equal on every 
   const facts = {
     isHardened: false,
     accessList: undefined,
-    hasAccessProblem: false,
+    isListInUse: false,
     unverifiedKeys: [],
     unlimitedKeys: [],
     keys: Array.from({ length: 1_000 }, (_, i) => key(`k${i}`, { isGuarded: false })),
