@@ -52,6 +52,19 @@ const KEY_FIELDS = ['publicKey', 'suite', 'threshold', 'policy', 'status', 'addr
 const transit = (operation: string): string =>
   `curl -sS --fail-with-body --noproxy '*' -X PUT -H "X-Vault-Token: $(cat app.token)" -d @- "http://$BZZZ_HTTP_LISTEN/v1/transit/prod/${operation}/tdh2"`;
 
+/** Signs an Ethereum transaction that pays 1 ether. @param nonce from 1 to 9. */
+const payEther = (nonce: number): string =>
+  `bzzz sign wallet --hash keccak256 --hex 02e7010${nonce}010182520894${'11'.repeat(20)}880de0b6b3a764000080c0`;
+
+/** Two signatures that share a session, and whose results are stored together. */
+const BATCH = JSON.stringify({
+  requests: ['0a', '0b'].map((message) => ({
+    method: 'POST',
+    path: '/v1/sign',
+    body: { key: 'ed25519', message },
+  })),
+});
+
 /** Commands for the first host. The files that they leave become part of the archive. */
 const SETUP: readonly string[] = [
   ...Object.entries(KEYS).map(
@@ -61,6 +74,13 @@ const SETUP: readonly string[] = [
   'bzzz key refresh compacted',
   'bzzz key create delegated --suite ecdsa-secp256k1 --threshold 2 --role persistent=3 --role delegate=1',
   'bzzz sign derived --path m/0/7 --message kept --json | jq -er .signature > derived.sig',
+  "bzzz key create wallet --suite ecdsa-secp256k1 --allow 'eth-tx:chain=1,fee=0.01ether,total=1.5ether/366d'",
+  `${payEther(1)}; date -d '365 days' +%s > total.end`,
+  'bzzz key create reviewed --require-policy-program',
+  `curl -sS --fail-with-body --unix-socket "$BZZZ_DATA_DIR/control.sock" http://bzzz/v1/batch --json '${BATCH}' | jq -er '.body | "\\(.address) \\(.signature)"' > batch.txt`,
+  'for n in 1 2 3 4 5; do echo $n | bzzz put counter - --keep 2; done',
+  'echo alive | bzzz put workers/ada - --ttl 1h',
+  "bzzz lock locks/migrate -- sh -c 'echo $BZZZ_LOCK_TOKEN' > lock.token",
   'echo first | bzzz put locks/decided - --if-version 0',
   "echo one | bzzz put 'notes/Küche 1.md' - --ack quorum",
   "echo two | bzzz put 'notes/Küche 1.md' - --ack quorum",
@@ -109,6 +129,7 @@ const STABLE_OUTPUTS: readonly ExpectedCommand[] = [
   { host: 2, args: ['get', 'notes/Küche 1.md'] },
   { host: 1, args: ['get', 'notes/Küche 1.md', '--at', '1'] },
   { host: 2, args: ['get', 'files/large.txt'] },
+  { host: 2, args: ['get', 'counter', '--at', '4'] },
   { host: 1, args: ['get', 'db/password'] },
   { host: 2, args: ['key', 'export', 'ed25519', '--format', 'pem'] },
   { host: 2, args: ['key', 'export', 'ssh', '--format', 'ssh'] },
@@ -123,6 +144,7 @@ const COMMANDS: readonly ExpectedCommand[] = [
   { host: 2, args: ['get', 'db/password'], code: 7 },
   { host: 1, args: ['sign', 'guarded', '--message', 'unauthorized'], code: 7 },
   { host: 1, args: ['sign', 'customer-1', '--message', 'unauthorized'], code: 7 },
+  { host: 1, args: ['sign', 'reviewed', '--message', 'without a program'], code: 7 },
   { host: 0, args: ['audit', 'verify'] },
   { host: 0, args: ['audit', '--action', 'token.', '--json'], contains: ['app'] },
   { host: 2, args: ['key', 'show', 'ssh', '--json'], contains: ['principal=deploy'] },
@@ -175,6 +197,26 @@ const SCRIPTS: NonNullable<Expected['scripts']> = [
     host: 0,
     script:
       'bzzz sign derived --path m/0/7 --message kept --json | jq -r .signature | cmp - derived.sig; bzzz sign derived --path m/0/8 --message today',
+  },
+  {
+    // The recorded payment counts toward the total for 366 days.
+    host: 2,
+    script: `if ${payEther(2)}; then test "$(date +%s)" -gt "$(cat total.end)"; else test $? = 7; fi`,
+  },
+  {
+    host: 2,
+    script:
+      'test "$(wc -l < batch.txt)" = 2; while read -r address signature; do bzzz resolve "$address" --full | grep "$signature"; done < batch.txt',
+  },
+  {
+    host: 1,
+    script:
+      'echo 6 | bzzz put counter - --if-version 5; test "$(bzzz get counter --at 5)" = 5; if bzzz get counter --at 4; then exit 1; fi',
+  },
+  { host: 1, script: "echo again | bzzz put workers/ada - --ttl 1h --json | jq -e '.version > 1'" },
+  {
+    host: 1,
+    script: `bzzz lock locks/migrate -- sh -c 'test "$BZZZ_LOCK_TOKEN" -gt "$(cat lock.token)"'`,
   },
   { host: 2, script: 'echo second | bzzz put locks/decided - --if-version 1' },
   {
