@@ -27,9 +27,12 @@ const HOST_STATES: Readonly<Record<Host['state'], Label>> = {
   away: { tone: 'bad', text: 'Offline' },
 };
 
-/** A host's state. Without a connection, the page knows only what it was. */
-export function HostBadge({ state }: Pick<Host, 'state'>): JSX.Element {
-  const label = HOST_STATES[state];
+export const HostBadge = ({ state }: Pick<Host, 'state'>): JSX.Element => (
+  <StateBadge {...HOST_STATES[state]} />
+);
+
+/** The state of a host or a key. Without a connection, the page knows only what it was. */
+export function StateBadge(label: Label): JSX.Element {
   if (!useCluster().isLost) return <Badge {...label} />;
   return <span class="state unknown">Unknown, was {label.text.toLowerCase()}</span>;
 }

@@ -18,6 +18,7 @@ import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
 import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
+import { StateBadge } from './hosts.tsx';
 import { ADDRESS_TITLES, type AddressFormat, KeyAddress } from './key-address.tsx';
 import { KeyUsage } from './key-usage.tsx';
 import { useKeySearch } from './keys.tsx';
@@ -81,7 +82,7 @@ export function KeyView({ id, query }: Route): JSX.Element {
   return (
     <>
       <Title text={key.value?.name ?? id} parents={[{ text: 'Keys', href: href('keys') }]}>
-        {row && <Badge {...availabilityLabel(row, new Set())} />}
+        {row && <StateBadge {...availabilityLabel(row, new Set())} />}
         {key.value?.status === 'retired' && <Badge tone="bad" text="Retired" />}
         {!row && key.value?.unverifiedHolders && <Badge {...UNVERIFIED} />}
         {key.value?.ca && (
@@ -278,7 +279,7 @@ function Holders({
                 <HostLink peerId={peerId} />
               </span>
               {report && <span class="soft">Share {shareText(key, report)}</span>}
-              {label && <Badge {...label} />}
+              {label && <StateBadge {...label} />}
             </li>
           );
         })}

@@ -9,6 +9,7 @@ import { counted, joinNames } from '../base/counted.ts';
 import { holderProblem } from '../mpc/keys/key-labels.ts';
 import { useCluster } from './cluster.tsx';
 import { useDebounced } from './debounce.tsx';
+import { StateBadge } from './hosts.tsx';
 import {
   availabilityLabel,
   type KeyRow,
@@ -17,7 +18,7 @@ import {
   ownShareProblem,
   sortByName,
 } from './labels.ts';
-import { Badge, Card } from './layout.tsx';
+import { Card } from './layout.tsx';
 import { Hidden, Loaded } from './loaded.tsx';
 import type { QueryState } from './query.ts';
 import { href, type Route } from './route.ts';
@@ -129,7 +130,7 @@ export function KeyList(props: {
                 <a class="name" href={href('keys', key.keyId)}>
                   <Text of={key.name} />
                 </a>
-                <Badge {...availabilityLabel(key, offline)} />
+                <StateBadge {...availabilityLabel(key, offline)} />
               </div>
               <p class="soft">{keySummary(key)}</p>
               <p class="soft">

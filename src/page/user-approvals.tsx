@@ -31,6 +31,12 @@ import type { UserRequest, UserRequests } from './user-requests.tsx';
 const TOTALS_MS = 10_000;
 type Announce = (text: string) => void;
 
+/**
+ * The reasons that were typed but not sent, by the request's content. A requester whose host stalls
+ * sends the same request again, with a new ID.
+ */
+const drafts = new Map<string, string>();
+
 export function UserApprovals({
   of: { requests, all, hosts, failures },
   announce,
@@ -182,6 +188,7 @@ function Row(props: {
       <Answer
         from={user}
         keyName={key}
+        content={query.value && JSON.stringify([user, request.keyId, query.value])}
         mayApprove={query.value?.needsFile === false}
         isOver={isOver}
         isReachable={!request.isOld}
@@ -213,6 +220,8 @@ interface AnswerProps {
   readonly announce: Announce;
   readonly from: string;
   readonly keyName: string;
+  /** Equal for requests that differ only in their IDs. Absent until the message has loaded. */
+  readonly content: string | null | undefined;
   /** False until the message is displayed. */
   readonly mayApprove: boolean;
   readonly isOver: boolean;
@@ -223,14 +232,21 @@ interface AnswerProps {
 
 /** The buttons that approve and deny a request. */
 function Answer(props: AnswerProps): JSX.Element {
-  const { from, keyName, mayApprove, isOver, isReachable, send, announce } = props;
+  const { from, keyName, content, mayApprove, isOver, isReachable, send, announce } = props;
   const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
-  const [reason, setReason] = useState('');
+  const [typed, setTyped] = useState<string>();
+  const reason = typed ?? (content && drafts.get(content)) ?? '';
+  const setReason = (text: string): void => {
+    setTyped(text);
+    if (content) drafts.set(content, text);
+  };
   const isClosed = isOver || state?.isOver === true;
   const answer = async (decision: 'approve' | 'deny'): Promise<void> => {
     setState({ text: 'Sending…', isOver: true });
     try {
       await send(decision, reason);
+      setTyped(reason);
+      if (content) drafts.delete(content);
       const text = decision === 'approve' ? 'You approved it.' : 'You denied it.';
       setState({ text, isOver: true });
       announce(`${text} Key: ${keyName}`);

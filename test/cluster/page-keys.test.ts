@@ -1,4 +1,5 @@
 /** The web UI's views of keys, approvals and certificates, in a real browser with real daemons. */
+
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -361,6 +362,35 @@ describe.skipIf(lacksBrowser('the views of keys'))('the web UI', () => {
     await row.getByRole('button', { name: /^Approve/ }).click();
     expect(await signing).toMatchObject({
       decisions: [{ by: 'login ada', reason: 'checked the build log' }],
+    });
+  });
+
+  it('keeps the typed reason when the requester repeats its request after a pause', async () => {
+    const noticed = Promise.withResolvers<void>();
+    const { watch } = Liveness.prototype;
+    const spy = vi.spyOn(Liveness.prototype, 'watch');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementation(function (this: Liveness, listener, firstMs) {
+      const observe = (isAlive: boolean, tookMs: number): void => {
+        listener(isAlive, tookMs);
+        if (!isAlive) noticed.resolve();
+      };
+      return watch.call(this, observe, firstMs);
+    });
+    const signing = signText('repeated request');
+    const rows = await pendingRow('repeated request');
+    await rows.getByRole('textbox').fill('checked the changelog');
+    const host = cluster.node(1);
+    await host.kill('SIGSTOP');
+    onTestFinished(async () => void (await host.kill('SIGCONT')));
+    await noticed.promise;
+    await host.kill('SIGCONT');
+    const repeated = rows.nth(1);
+    await repeated.getByText('ID', { exact: true }).waitFor();
+    expect(await repeated.getByRole('textbox').inputValue()).toBe('checked the changelog');
+    await repeated.getByRole('button', { name: /^Approve/ }).click();
+    expect(await signing).toMatchObject({
+      decisions: [{ by: 'login ada', reason: 'checked the changelog' }],
     });
   });
 
