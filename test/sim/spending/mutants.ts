@@ -20,8 +20,8 @@ export const SPENDING_MUTANTS: readonly SessionMutant[] = [
   ]),
   mutant('a minority of the holders is a quorum', 6, [
     'rounds.ts',
-    'Math.floor(parties.length / 2) + 1',
-    'Math.floor(parties.length / 2)',
+    'majority(key.parties.length)',
+    'majority(key.parties.length) - 1',
   ]),
   mutant("a holder confirms a requester's entries before they are on disk", 646, [
     'replica.ts',
