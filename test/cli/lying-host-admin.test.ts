@@ -188,7 +188,7 @@ it('lists a host that fails in the web UI only until it is removed', async () =>
   const list = () => serveApprovals(login, hosts, 'GET /local/approvals', '');
   a.mode = 'down';
   b.serve = c.serve = () => [];
-  expect(await list()).toMatchObject({ failures: [expect.stringMatching(/^a: /)] });
+  expect(await list()).toMatchObject({ failures: [{ name: 'a' }] });
   mesh(b, c);
   b.removed = c.removed = [a.address.peerId];
   expect(await list()).toMatchObject({ failures: [] });
