@@ -1,8 +1,15 @@
 /** Checks Taproot spends with the script interpreter of bitcore-lib, which shares no code with the signers. */
 import { createRequire } from 'node:module';
+import { verifySchnorr } from 'tiny-secp256k1';
 
 // The library has no type declarations.
 const bitcore = createRequire(import.meta.url)('bitcore-lib');
+// The library's own check rejects valid signatures if the public key starts with a zero byte.
+bitcore.crypto.Schnorr.verify = (
+  publicKey: Uint8Array,
+  sighash: Uint8Array,
+  signature: { toBuffer(): Buffer },
+): boolean => verifySchnorr(sighash, publicKey, signature.toBuffer().subarray(0, 64));
 const { Interpreter } = bitcore.Script;
 const FLAGS = ['P2SH', 'WITNESS', 'TAPROOT'].reduce(
   (all, name) => all | Interpreter[`SCRIPT_VERIFY_${name}`],
