@@ -37,7 +37,9 @@ async function ageFile(size: number) {
   encrypter.addRecipient({
     wrapFileKey(key) {
       fileKey = key.slice();
-      return [new Stanza(['other', 'X25519'], randomBytes(96))];
+      // The library mixes X25519 only with recipients that have a stanza of a classical type.
+      const classical = new Stanza(['ssh-rsa', 'tag'], randomBytes(32));
+      return [new Stanza(['other', 'X25519'], randomBytes(96)), classical];
     },
   });
   encrypter.addRecipient(await identityToRecipient(await generateX25519Identity()));

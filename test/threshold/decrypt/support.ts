@@ -1,6 +1,6 @@
 /** Invalid points, and age stanzas that the `age-encryption` library wrote. */
 import { ED25519_TORSION_SUBGROUP, ed25519 } from '@noble/curves/ed25519.js';
-import { Encrypter } from 'age-encryption';
+import { Stanza as AgeStanza, Encrypter } from 'age-encryption';
 import { ageRecipient } from '../../../src/formats/age-key.ts';
 import type { Stanza } from '../../../src/threshold/decrypt/age.ts';
 
@@ -28,7 +28,8 @@ export async function ageFile(...recipients: readonly Uint8Array[]) {
   encrypter.addRecipient({
     wrapFileKey(key) {
       fileKey = Buffer.from(key);
-      return [];
+      // The library refuses to mix X25519 with a type that it does not know to be classical.
+      return [new AgeStanza(['ssh-ed25519', 'tag'], new Uint8Array(32))];
     },
   });
   const text = Buffer.from(await encrypter.encrypt('content')).toString('latin1');
