@@ -158,7 +158,7 @@ export function authorize(
     throw userRefusal(
       'guard',
       key,
-      `key ${key.name} is guarded, and no user signed this request from ${who}`,
+      `key ${key.name} is guarded, and no user signed this request (sent by ${who})`,
     );
   }
   if (list === undefined)
