@@ -19,6 +19,7 @@ import { Readable } from 'node:stream';
 import { parseArgs } from 'node:util';
 import { getAddressEncoder } from '@solana/kit';
 import { serializeTransaction } from 'viem';
+import { BATCH_REQUESTS } from '../src/base/batches.ts';
 import { assert } from '../src/base/errors.ts';
 import { taprootSigner } from '../src/client/wallets/bitcoin.ts';
 import { solanaSigner } from '../src/client/wallets/solana.ts';
@@ -60,8 +61,6 @@ const KEYS = [
     allow: ['eth-tx:chain=1,fee=0.01ether,total=10ether/24h,path=m/0/*'],
   },
 ];
-/** The most requests in one `POST /v1/batch`. */
-const BATCH = 64;
 /** The concurrent writes that fill a directory. */
 const FILL = 500;
 
@@ -255,7 +254,8 @@ async function signing(): Promise<void> {
     }
     await measure(`sign, ${count} messages`, {
       async http() {
-        for (let left = count; left > 0; left -= BATCH) await batch(Math.min(left, BATCH));
+        for (let left = count; left > 0; left -= BATCH_REQUESTS)
+          await batch(Math.min(left, BATCH_REQUESTS));
       },
       library: () => Promise.all(times(count, () => library.sign('plain', randomBytes(40)))),
     });
