@@ -1,6 +1,6 @@
 /**
  * Runs the benchmarks behind docs/performance.md, each in its own process: `npm run bench -- all`. The
- * options keep the whole run to about 25 minutes. Run a program by itself for more samples.
+ * options keep the whole run to about half an hour. Run a program by itself for more samples.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

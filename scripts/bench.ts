@@ -11,7 +11,7 @@ const BENCHMARKS: Subcommands<unknown> = {
 
 Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark and its options.`,
   choices: {
-    all: { summary: 'The figures of docs/performance.md, in about 25 minutes' },
+    all: { summary: 'The figures of docs/performance.md, in about half an hour' },
     acme: { summary: "An ACME order with lego, against Caddy's ACME server" },
     agent: { summary: "Git signing and SSH login, against OpenSSH's agent" },
     'anti-entropy': { summary: 'Traffic of a join and of a pass over the stored records' },
