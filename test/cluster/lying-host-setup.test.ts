@@ -69,14 +69,14 @@ it.each([
     'forges its link',
     lies.forgesLink,
     'laptop$ bzzz login',
-    /pin of attic.*printed a link/,
+    /TLS key of attic.*printed a link/,
   ],
   [
     'office',
     'forges its link',
     lies.forgesLink,
     'laptop$ bzzz login',
-    /pin of attic.*printed a link/,
+    /TLS key of attic.*printed a link/,
   ],
   [
     'cellar',
