@@ -59,7 +59,7 @@ export async function bundleClientProgram(): Promise<ClientProgram> {
     external: ['level'],
   });
   // Names are kept, so that stack traces stay readable.
-  const minify = { mangle: false, compress: false };
+  const minify = { mangle: false, compress: { keepNames: { function: true, class: true } } };
   const { output } = await bundle.generate({ ...programOutput(entry), minify });
   await bundle.close();
   const chunks = new Map(
