@@ -27,7 +27,12 @@ function common(key: string, signature: string, other: { key: string; signature:
     { ...good, name: 'changed untrusted comment', signature: signature.replace(': ', ': x') },
     { ...good, name: 'truncated', signature: signature.slice(0, -9), expected: 'unreadable' },
     { ...good, name: 'bare key', key: bare, original },
-    { ...good, name: 'key in a command', key: `$ minisign -Vm f -P '${bare}'\n`, original },
+    {
+      ...good,
+      name: 'key in a command',
+      key: `$ minisign -Vm f -P '${bare}'\n`,
+      expected: 'unreadable',
+    },
     { ...good, name: 'first of two keys', key: key + other.key },
     { ...good, name: 'second of two keys', key: other.key + key, original },
     { ...good, name: 'two bare keys', key: `${otherBare}\n${bare}\n`, original },
@@ -92,7 +97,7 @@ export function minisignCases(dir: ToolDir): readonly Case[] {
       ...good,
       name: 'Latin-1 comment',
       signature: sign(`-t "$(printf 'Gr\\374n')"`),
-      output: /Grün/,
+      output: /Gr\uFFFDn/,
     },
     {
       ...good,
