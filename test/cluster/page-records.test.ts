@@ -122,6 +122,7 @@ describe.skipIf(isSkipped)('with several hosts', () => {
     for (const key of [
       { name: 'release', suite: 'ed25519' },
       { name: 'nightly', suite: 'ed25519' },
+      { name: 'other', suite: 'ed25519' },
       { name: 'wallet', suite: 'secp256k1-tr' },
     ]) {
       await cluster.founder.post('/v1/keys', { threshold: 2, parties: 3, ...key });
@@ -200,7 +201,7 @@ describe.skipIf(isSkipped)('with several hosts', () => {
 
   it('does not present the claims of a lying host as verified', async () => {
     const { address } = await sign('release', 'release 1.5');
-    const other = await sign('nightly', 'malware');
+    const other = await sign('other', 'malware');
     const substitute = await cluster.founder.get<object>(
       `/v1/results?address=${encodeURIComponent(other.address)}`,
     );
