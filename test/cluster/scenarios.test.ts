@@ -35,18 +35,6 @@ afterAll(() => cluster?.stop());
 
 const both = ['dht', 'discovery'] as const satisfies Component[];
 const setBoth = (word: BackendName) => Promise.all(both.map((name) => setBackend(one, name, word)));
-/** Returns the metrics after the calls that started on the previous backend have finished. */
-const settled = () =>
-  until(
-    'calls on the network have ended',
-    async () => {
-      const first = await metricsOf(one, 'dht');
-      await new Promise((done) => setTimeout(done, 500));
-      const next = await metricsOf(one, 'dht');
-      return next.real_requests === first.real_requests ? next : undefined;
-    },
-    120_000,
-  );
 const partition = () => Promise.all(others.map((node) => node.kill('SIGSTOP')));
 const heal = () => Promise.all(others.map((node) => node.kill('SIGCONT')));
 /** Waits until the hybrid backend uses the network. Its first probe may run before peers are up. */
@@ -60,10 +48,10 @@ const backInMesh = async (): Promise<void> => {
   await cluster.meshed();
 };
 
-/** Restarts `one` with the given discovery backend, which drops all its connections. */
-async function restartOn(word: BackendName): Promise<void> {
+/** Restarts `one` with the given backend, which drops all its connections. */
+async function restartOn(word: BackendName, setting = 'BZZZ_DISCOVERY_BACKEND'): Promise<void> {
   await one.kill('SIGKILL');
-  await one.start({ BZZZ_DISCOVERY_BACKEND: word });
+  await one.start({ [setting]: word });
   await cluster.meshed();
 }
 
@@ -199,8 +187,9 @@ describe('version sync and resolution', () => {
 
 describe('record store, network up', () => {
   it('local: a write is stored only on this disk', async () => {
-    await setBackend(one, 'dht', 'local');
-    const before = await settled();
+    // After a switch, the network would stay in use until the running calls have finished.
+    await restartOn('local', 'BZZZ_DHT_BACKEND');
+    const before = await metricsOf(one, 'dht');
     const done = await put(one);
     expect(done).toMatchObject({ ack: 'local', holders: [self], pending: 0 });
     expect(await resolve(one, done.address)).toMatchObject({ holders: [self] });
@@ -208,7 +197,7 @@ describe('record store, network up', () => {
     await expect(put(one, 'quorum')).rejects.toMatchObject({ code: 'NO_QUORUM' });
     const after = await metricsOf(one, 'dht');
     expect(after.mock_requests).toBeGreaterThan(before.mock_requests);
-    expect(after.real_requests).toBe(before.real_requests);
+    expect(after.real_requests).toBe(0);
     expect(await healthOf(one, 'dht')).toMatchObject({ backend: 'mock' });
   });
 

@@ -25,6 +25,8 @@ export interface SyncNetwork extends Pick<SyncServerDeps, 'refused'> {
 export interface ReplicaSyncDeps extends InventoryDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
+  /** See `DhtDeps`. */
+  readonly isLocal?: () => boolean;
   readonly storesPacks: (peer: PeerId) => boolean;
   /** The other members that are currently reachable. */
   readonly present: () => readonly PeerId[];
@@ -173,7 +175,9 @@ export class ReplicaSync {
     return new SyncClient(peer, { ...this.#deps, ...parts });
   }
 
-  #settle(signal: AbortSignal): Promise<ReadonlySet<IndexEntry>> {
+  async #settle(signal: AbortSignal): Promise<ReadonlySet<IndexEntry>> {
+    // Peers can read everything in the datastore.
+    if (this.#deps.isLocal?.()) return new Set();
     return this.#inventory.settle(this.#shouldHold(this.#deps.self), signal);
   }
 

@@ -16,7 +16,7 @@ import { toBzzzError } from '../../base/errors.ts';
 import type { Env, Service } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { type Choice, mainBackend, Switch } from '../../base/switch.ts';
-import type { DhtStore } from '../../dht/backends/dht-store.ts';
+import type { DhtDeps, DhtStore } from '../../dht/backends/dht-store.ts';
 import type { HybridEvent, HybridOptions } from '../../dht/backends/hybrid-options.ts';
 import { HybridStore } from '../../dht/backends/hybrid-store.ts';
 import { LocalRecords } from '../../dht/backends/local-records.ts';
@@ -42,8 +42,8 @@ export interface RecordBackendsDeps extends Env {
   readonly journal: Journal;
   readonly counters: Counters;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /** Creates the DHT backend, which must get the list of members from `members` only. */
-  readonly dht: (members: () => readonly PeerId[]) => DhtStore;
+  /** Creates the DHT backend, which must get the list of members from `view` only. */
+  readonly dht: (view: Required<Pick<DhtDeps, 'members' | 'isLocal'>>) => DhtStore;
 }
 
 /** The store is usable before `start`, which only starts the background work. */
@@ -66,7 +66,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     const { clock, log } = deps;
     this.#deps = deps;
     this.choice = new Switch('dht', options.choice);
-    this.dht = deps.dht(() => this.members());
+    this.dht = deps.dht({ members: () => this.members(), isLocal: () => !this.store.usesNetwork });
     const local = new LocalRecords(deps);
     this.hybrid = new HybridStore(options.hybrid, { dht: this.dht, local, clock, log });
     this.meter = new BackendMeter('dht', () => this.hybrid.counts());

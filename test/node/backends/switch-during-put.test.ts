@@ -1,4 +1,4 @@
-/** Switches the backends of a real node while one of its puts is in progress. */
+/** Switches the backends of a real node during and after its puts. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -79,3 +79,23 @@ it('a large put between the switches of dht and sync fails only if it asks for a
   expect(JSON.stringify(await put({}))).toContain('"ack":"local"');
   await expect(put({ ack: 'quorum' })).rejects.toThrow('NO_QUORUM');
 });
+
+it('a local write stays on this host after a periodic pass, until the backend is switched back', async () => {
+  const { dht } = a.node.records.backends;
+  select('mock');
+  const { response } = await a.call<{ response: { data: { pin: string } } }>(
+    'POST',
+    '/v1/records/put',
+    {
+      address: 'ucxl://shared:files@lab:t/private',
+      bytes: Buffer.from(systemRandom.bytes(40_000)).toString('hex'),
+    },
+  );
+  const before = dht.counters.get('republished');
+  dht.republishSoon();
+  await vi.waitUntil(() => dht.counters.get('republished') > before, WAIT);
+  const read = () => b.call('GET', `/v1/records/resolve?address=${response.data.pin}`);
+  await expect(read()).rejects.toThrow('NOT_FOUND');
+  select('real');
+  await vi.waitFor(read, WAIT);
+}, 180_000);
