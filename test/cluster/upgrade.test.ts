@@ -637,7 +637,9 @@ describe.skipIf(missing !== undefined)(
 
     it('is hardened by two owners while it signs, without users', async () => {
       await underLoad(c, async () => {
-        expect(await a.json(['harden', '--yes', 'lab'])).toMatchObject({ state: 'waiting' });
+        const { stdout, stderr } = await a.cli(['harden', '--yes', 'lab']);
+        expect(stdout).toMatch(/^state +waiting$/m);
+        expect(stderr).toMatch(/^warning: .*bzzz harden/m);
         await cluster.harden();
       });
       expect((await a.cli(['status'])).stdout).not.toContain('bzzz harden');

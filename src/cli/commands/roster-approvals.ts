@@ -187,7 +187,7 @@ export async function harden(
   context.result({ ...result, unguarded }, () =>
     fields([epoch === undefined ? ['state', state] : ['hardened at epoch', epoch]]),
   );
-  if (pending) context.inform(pendingLine(pending));
+  if (pending) context.warn([pendingLine(pending)]);
   if (unguarded.length > 0) {
     context.warn([
       `any one holder can still use these keys: ${visible(unguarded.join(', '))}; guard each with \`bzzz key rules NAME --guard\``,
