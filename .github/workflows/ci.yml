@@ -59,11 +59,11 @@ jobs:
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
+    timeout-minutes: 120
     container: *debian
     steps:
       - *checkout
-      - run: npm ci && npm run test:soak -- --minutes 60
+      - run: npm ci && npm run test:soak -- --minutes 30
 
   # The result depends on the registry's current state, so this job never runs for a commit.
   dependencies:

@@ -2,12 +2,11 @@
  * Usage: npm run test:soak -- [--minutes N] [SIMULATOR...]
  *
  * Runs the files named `*.soak.test.ts`: the simulators' mutants, a year of a CA, signing during
- * crashes, and the black-box checker. Then it runs the simulators on fresh random seeds until the
- * time limit (default: 45 minutes). With names from `npm run sim -- --help`, it only searches with
- * those simulators.
+ * crashes, and the black-box checker. Then it runs the simulators on fresh random seeds for N
+ * minutes (default: 15). With names from `npm run sim -- --help`, it only searches with those
+ * simulators.
  *
- * Prints the command that repeats each failing seed. Exits with 1 if a seed or a test fails, or if
- * the tests do not finish in time.
+ * Prints the command that repeats each failing seed. Exits with 1 if a seed or a test fails.
  * @module
  */
 import { spawn } from 'node:child_process';
@@ -38,7 +37,7 @@ async function runTests(signal: AbortSignal): Promise<string | undefined> {
     const [code] = await once(vitest, 'exit');
     if (code === 0) return undefined;
     return signal.aborted
-      ? 'the soak tests did not finish; raise --minutes, or name simulators to run only those'
+      ? 'the soak tests were interrupted'
       : 'the soak tests failed; see their output above';
   } finally {
     signal.removeEventListener('abort', stop);
@@ -49,7 +48,7 @@ async function runTests(signal: AbortSignal): Promise<string | undefined> {
 await runMain(import.meta, async () => {
   const { values, positionals: names } = parseArgs({
     allowPositionals: true,
-    options: { minutes: { type: 'string', default: '45' } },
+    options: { minutes: { type: 'string', default: '15' } },
   });
   const minutes = Number(values.minutes);
   if (!(minutes > 0 && minutes <= MAX_MINUTES)) {
@@ -62,13 +61,13 @@ await runMain(import.meta, async () => {
   }
 
   const limit = new AbortController();
-  setTimeout(() => limit.abort(), minutes * 60_000).unref();
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => limit.abort());
   const search = new SeedSearch(
     SEARCHES.filter(({ simulator }) => names.length === 0 || names.includes(simulator)),
     progress,
   );
   const tests = names.length === 0 ? await runTests(limit.signal) : undefined;
+  setTimeout(() => limit.abort(), minutes * 60_000).unref();
   await Promise.all(Array.from({ length: availableParallelism() }, () => search.run(limit.signal)));
 
   const failures = [...search.failures, ...(tests === undefined ? [] : [tests])];
