@@ -31,6 +31,7 @@ it.each([
   ["a thief's denied proposals have used up a host's quota", '77516'],
   ['the same, with another plan', '77576'],
   ['only the backups of removed hosts have enough shares', '9540100'],
+  ["the removed holder is faulty, and a member's backup has its share", '3728'],
   ['a host was restored from before it had the recovery list', '356301'],
 ])('the advice makes a key usable if %s', async (_, seed) => {
   const { code, output } = await simulate('lifecycle', ['--seeds', '1', '--from', seed]);

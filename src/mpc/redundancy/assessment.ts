@@ -445,11 +445,12 @@ function fromReports(
     if (omitted.length === 0) return recovery;
     return { ...recoverRoster(omitted, facts), otherwise: recovery };
   };
-  const fromRemoved = (hosts = known): Remedy | undefined => {
+  /** @param otherwise the step to take if the removed hosts are lost, or cannot be trusted. */
+  const fromRemoved = (hosts: readonly HolderReport[], otherwise?: Remedy): Remedy | undefined => {
     const quorum = groupsOf(hosts)
       .map((group) => newestQuorum(group, onDisk))
       .find((found) => found?.hosts.every(isMember) === false);
-    return quorum && recoverRoster(quorum.hosts, facts);
+    return quorum && { ...recoverRoster(quorum.hosts, facts), ...(otherwise && { otherwise }) };
   };
   // A removed host no longer reports. Without an earlier report, it may have any share that it held.
   const fromUnreported = (): Remedy | undefined => {
@@ -476,7 +477,7 @@ function fromReports(
     const readmit = fromUnreported();
     const restore = { ...step('restore', hosts), ...(readmit && { otherwise: readmit }) };
     const survivors = known.filter((host) => !offline.includes(host));
-    const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore;
+    const otherwise = fromPresent() ?? fromRemoved(survivors, step('restore', hosts)) ?? restore;
     return { ...step('start-host', hosts), otherwise };
   };
   const fromUnheard = (): Remedy | undefined => {
@@ -504,7 +505,11 @@ function fromReports(
       ? { ...own, otherwise: readmit }
       : { ...readmit, otherwise: own };
   };
-  return fromPresent() ?? fromRemoved() ?? fromUnheard() ?? lastResort();
+  // A member may have a backup of the share that it has lost.
+  const fromBackups = holders.some((one) => isMember(one) && lacksShare(one))
+    ? step('none', [])
+    : undefined;
+  return fromPresent() ?? fromRemoved(known, fromBackups) ?? fromUnheard() ?? lastResort();
 }
 
 /**
