@@ -218,7 +218,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'AUTHORIZED',
-    seed: 24,
+    seed: 334,
   },
 
   // Found in the review of key recovery
@@ -269,7 +269,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     name: 'a recovery is advised before the readmission of a removed holder',
     edits: [edit('mpc/redundancy/assessment.ts', 'omitted.length === 0', 'true')],
     expects: 'TRUTHFUL',
-    seed: 148,
+    seed: 4338,
   },
 
   // Seal sets

@@ -38,7 +38,7 @@ export const ITEM_MUTANTS: readonly SessionMutant[] = [
     'if (error === undefined) admitted.push(item);',
     'if (true) admitted.push(item);',
   ]),
-  mutant("a new rule does not apply to a running session's items", ['S7'], 11, [
+  mutant("a new rule does not apply to a running session's items", ['S7'], 149, [
     'admit.ts',
     'checkRequester(key, via);\n  checkMessage(',
     'checkRequester(key, via);\n  void (',
@@ -53,7 +53,7 @@ export const ITEM_MUTANTS: readonly SessionMutant[] = [
     "type: 'abandoned', items: [position]",
     "type: 'abandoned', items: undefined",
   ]),
-  mutant('a holder waits for the slowest verdict', ['S7'], 22, [
+  mutant('a holder waits for the slowest verdict', ['S7'], 77, [
     'admit.ts',
     'await Promise.race(checks.map(({ done }) => done))',
     '(await Promise.all(checks.map(({ done }) => done)))[0]',
