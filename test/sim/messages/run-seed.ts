@@ -26,6 +26,7 @@ import { inspect } from 'node:util';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { TOPIC_BUDGETS, type Topic } from '../../../src/base/budgets.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
+import { LEADER_TOPICS, leaderWire } from '../../../src/election/leader-wire.ts';
 import { ageRecipient } from '../../../src/formats/age-key.ts';
 import { ROLES, type Role } from '../../../src/roster/types.ts';
 import { excessOf, measureMessage } from '../../../src/system/limits/measure.ts';
@@ -222,7 +223,7 @@ class Run {
     const { term } = leadership.election;
     return {
       clusterId: [clusterId],
-      peer: [mallory.peerId, mallory.peerId, ...members.keys()],
+      peer: [mallory.peerId, mallory.peerId, this.#spare ?? mallory.peerId, ...members.keys()],
       proposer: [mallory.peerId],
       keyId: this.#keyIds,
       term: [term, term, term, term + 1],
@@ -297,8 +298,10 @@ class Run {
     let isDecoded = WITHOUT_SCHEMA[topic] !== undefined;
     const send = async (message: Generated | undefined): Promise<boolean> => {
       if (message === undefined || !fits(topic, 'request', message.bytes)) return false;
-      for (const code of await this.#send(topic, message)) refusals.add(code);
-      isDecoded ||= formats.wasDecoded(message.bytes);
+      const isEndorsed = topic === LEADER_TOPICS.propose && this.#isVoter && this.#rng.chance(0.5);
+      const sent = isEndorsed ? this.#endorsed(message) : message;
+      for (const code of await this.#send(topic, sent)) refusals.add(code);
+      isDecoded ||= formats.wasDecoded(sent.bytes);
       return true;
     };
     await this.#restoreRoster();
@@ -333,6 +336,15 @@ class Run {
       await send(next());
     }
     if (!isDecoded) this.fault(`the handler of ${topic} decoded no message`);
+  }
+
+  /** Gives a proposal valid endorsements. Without them, the leader refuses it before most checks. */
+  #endorsed({ bytes, values }: Generated): Generated {
+    const request = leaderWire.propose.decode(bytes);
+    const proposal = { change: request.change, invitationId: request.invitationId ?? undefined };
+    const endorsements = this.#services.endorse(this.cluster.ada, proposal);
+    const endorsed = leaderWire.propose.encode({ ...request, endorsements });
+    return { bytes: this.formats.generated(LEADER_TOPICS.propose, endorsed), values };
   }
 
   /** Sends a message to one or both honest hosts. @returns the codes of their errors. */

@@ -10,7 +10,7 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { issuePass } from '../../../src/mpc/protection/pass.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { entriesFrom } from '../../../src/roster/chain.ts';
-import { signEndorsement } from '../../../src/roster/endorsement.ts';
+import { type Proposal, signEndorsement } from '../../../src/roster/endorsement.ts';
 import type { Change } from '../../../src/roster/entry.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { admin, firstList, signedBy, user } from '../../access/support.ts';
@@ -176,11 +176,16 @@ export class Services {
   async commit(host: Host, change: Change): Promise<void> {
     const { ada, ben } = this.#cluster;
     await catchUp(host, host === ada ? ben : ada);
+    await host.node.leadership.election.propose(change, undefined, this.endorse(host, { change }));
+  }
+
+  /** The honest hosts' endorsements of a change that follows the host's newest entry. */
+  endorse(host: Host, proposal: Omit<Proposal, 'prev'>): readonly Uint8Array[] {
+    const { ada, ben } = this.#cluster;
     const { clusterId, head: prev } = host.node.roster.view;
-    const endorsements = [ada, ben].map(({ signer }) =>
-      signEndorsement(clusterId, signer, { prev, change }),
+    return [ada, ben].map(({ signer }) =>
+      signEndorsement(clusterId, signer, { ...proposal, prev }),
     );
-    await host.node.leadership.election.propose(change, undefined, endorsements);
   }
 
   /** Removes a member through `host`, with the approval of the other honest host. */
