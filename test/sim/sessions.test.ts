@@ -69,6 +69,12 @@ it.for([
   expect(code, output).toBe(0);
 });
 
+it('answers equal ECDSA requests of two hosts, one of which picks a signer that is down', async () => {
+  const flags = ['--ecdsa', '--seeds', '1', '--from', '1446387578'];
+  const { code, output } = await simulate('sessions', flags);
+  expect(code, output).toBe(0);
+});
+
 it('does not fork a key if operators ask for two reshares at once', async () => {
   const flags = ['--ecdsa', ...ONE_SEED, '1435468039', '--trace'];
   const { code, output } = await simulate('sessions', flags);

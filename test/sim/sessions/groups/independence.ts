@@ -11,8 +11,9 @@ import { type Ask, randomPath } from './bursts.ts';
 import { itemMessage, type Treatment } from './programs.ts';
 
 /** The time that the programs need for the slow item. The ordinary items must not wait for it. */
-const SLOW_MS = 2_000;
-const PROMPT_MS = 1_500;
+const SLOW_MS = 4_000;
+/** Allows for an attempt with a holder that is down, and then for the lease of a competing session. */
+const PROMPT_MS = 3_000;
 const TIMEOUT_MS = 10_000;
 
 const isOver = ({ response, error }: ClientRequest): boolean => (response ?? error) !== undefined;
