@@ -3,23 +3,21 @@ import { runChecker } from '../support/blackbox.ts';
 import { oldReleaseMissing } from '../support/old-release.ts';
 
 const timeout = 25 * 60_000;
-/** For clusters that share the machine. */
+/** For runs that keep two cores busy. */
 const UNTIMED = ['--ignore', 'takeover-timely'];
 
-// The groups run one after the other. The checker expects answers within the manual's deadlines, and
-// with four clusters on two cores, a flood in one of them leaves the others too little CPU time.
-describe.for(['three five', 'hardened upgrade'])('with the same hosts: %s', (clusters) => {
-  it.concurrent.for(clusters.split(' '))(
-    "the cluster '%s' keeps the manual's promises during six minutes of faults",
-    { timeout },
-    async (cluster, { expect, signal, skip }) => {
-      const missing = cluster === 'upgrade' ? oldReleaseMissing() : undefined;
-      if (missing) skip(missing);
-      const options = ['--cluster', cluster, '--minutes', '6', '--fill', '400'];
-      expect(await runChecker(signal, ...options, ...UNTIMED)).toBe(0);
-    },
-  );
-});
+// One at a time. The checker expects answers within the manual's deadlines, and the workloads of one
+// cluster already need two cores.
+it.for(['three', 'five', 'hardened', 'upgrade'])(
+  "the cluster '%s' keeps the manual's promises during six minutes of faults",
+  { timeout },
+  async (cluster, { expect, signal, skip }) => {
+    const missing = cluster === 'upgrade' ? oldReleaseMissing() : undefined;
+    if (missing) skip(missing);
+    const options = ['--cluster', cluster, '--minutes', '6', '--fill', '400'];
+    expect(await runChecker(signal, ...options, ...UNTIMED)).toBe(0);
+  },
+);
 
 describe('while its hosts change', () => {
   it.concurrent.for(['resize --rounds 3', 'replace', 'replace-lost'])(
