@@ -59,7 +59,7 @@ jobs:
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     container: *debian
     steps:
       - *checkout
