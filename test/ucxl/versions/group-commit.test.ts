@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -43,6 +43,22 @@ async function expectUsage({ kv, contents }: TestHost, bytes: number): Promise<v
   const reopened = await ContentStore.open(kv);
   expect([contents.usage.bytes, reopened.usage.bytes]).toEqual([bytes, bytes]);
 }
+
+it('stores the concurrent writes of several hosts without a scan inside a commit', async () => {
+  const lan = new TestLan();
+  const disk = memoryKeyValue();
+  const entries = vi.fn(disk.entries);
+  const host = await lan.add('a', { kv: { ...disk, entries } });
+  const authors = [await lan.add('b'), await lan.add('c'), await lan.add('d')];
+  lan.cut = () => true;
+  const versions = [];
+  for (const author of authors)
+    for (const n of times(3)) versions.push((await putText(author, `${author.name} ${n}`)).version);
+  entries.mockClear();
+  const admissions = await host.store.add(versions);
+  expect(admissions).toEqual(versions.map(() => ({ state: 'added' })));
+  expect(entries).not.toHaveBeenCalled();
+});
 
 it('with 16 writes in flight, each host makes at most 0.25 fsyncs per write', async () => {
   const home = mkdtempSync(join(tmpdir(), 'bzzz-commits-'));

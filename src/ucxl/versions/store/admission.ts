@@ -28,14 +28,13 @@ import { type Address, seriesId } from '../../address.ts';
 import { parseSeries } from '../../parse.ts';
 import {
   addHead,
-  type LatestEntry,
   type LatestRow,
   loadLatest,
   removeHead,
   saveLatest,
   type Totals,
 } from './address-index.ts';
-import { below, covers, type Floor, firstKept, includes, mergeFloors } from './floor.ts';
+import { below, covers, type Floor, firstKept, includes, mergeFloors, reaches } from './floor.ts';
 import { mayLackParent, type ReportedFloor } from './gaps.ts';
 import type { HistoryChanges } from './histories.ts';
 import { indexRequest, loadCopies, saveCopies } from './request-index.ts';
@@ -151,11 +150,9 @@ export async function admit(
   }
   batch.put(rowKeys.feed(n), encodeFeedRow(version));
   batch.put(rowKeys.id(version.id), encode(n));
+  let admission: Admission = { state: 'added' };
   if (version.isCompaction) history.compactions = [...history.compactions, version.id];
-  else await histories.add(version, n);
-  const admission = version.isCompaction
-    ? ({ state: 'added' } as const)
-    : await new Insertion(batch, version, address, context).run(n, parents, latest);
+  else admission = await new Insertion(batch, version, address, context).run(n, parents, latest);
   if (followsGap || version.isCompaction)
     await removeCoveredHeads(batch, version.at, raised, context);
   return admission;
@@ -290,7 +287,8 @@ class Insertion {
   ): Promise<Admission> {
     const batch = this.#batch;
     const version = this.#version;
-    const forked = await this.#findFork(latest);
+    const forked = await this.#findFork();
+    await this.#context.histories.add(version, n);
     const offset = encode(n);
     batch.put(rowKeys.ranked(this.#sid, version), offset);
     for (const parent of parents) await this.#supersede(parent);
@@ -353,10 +351,11 @@ class Insertion {
    * numbers each new version above all versions that it has. It equivocates only if it makes an
    * unconditional write while the voters are still completing its interrupted conditional one.
    */
-  async #findFork(latest: LatestEntry | undefined): Promise<Version | undefined> {
-    const { author, seq } = this.#version;
-    // Skip the slow range scan in the usual case, where no stored version has so high a number.
-    if (latest === undefined || seq > latest.seq) return undefined;
+  async #findFork(): Promise<Version | undefined> {
+    const { at, author, seq } = this.#version;
+    // A scan holds up every write on this host for a turn of the event loop. Concurrent writes must not
+    // need one, because the slower a host is, the more of them it gets.
+    if (!reaches((await this.#context.histories.of(at)).seen, this.#version)) return undefined;
     for await (const [, row] of this.#batch.entries(rowKeys.ofSeq(this.#sid, seq))) {
       const other = await this.#context.versionAt(row);
       if (other.author === author) return other;

@@ -66,6 +66,10 @@ const hasMark = (marks: Vector, [name, seq, timeMs]: Mark): boolean =>
 export const covers = (floor: Floor | undefined, version: Authored): boolean =>
   floor !== undefined && hasMark(floor.marks, markOf(version));
 
+/** Whether a vector has the number of a version for its author, whatever the time. */
+export const reaches = (marks: Vector, { author, seq }: Authored): boolean =>
+  hasMark(marks, [nameOf(author), seq, 0]);
+
 /** The lowest number above all covered versions. */
 export const firstKept = (floor: Floor | undefined): number =>
   1 + Math.max(0, ...(floor?.marks ?? []).map(([, seq]) => seq));
