@@ -416,6 +416,12 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     good: [
       [put('h2 1', 'a', 3), watched('b', 2), watched('a', 3)],
       [deleted('x', 2), deleted('y', 2)],
+      // The copy of b with the number 3 has no event.
+      [
+        ...[put('h1 2', 'b', 2), put('h2 2', 'b', 3), put('h1 3', 'c', 3), put('h2 3', 'c', 4)],
+        ...[watched('b', 2), watched('c', 3, 'conflict'), watched('c', 4)],
+      ],
+      [watched('b', 1, 'conflict'), put('h1 4', 'c', LOST, { ifVersion: 1 }), watched('a', 2)],
       [
         put('h1 2', null, 2),
         put('h2 2', null, 4),
@@ -426,6 +432,9 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     ],
     bad: [
       [deleted('x', 2), deleted('x', 2)],
+      [put('h1 2', 'c', 2), put('h2 2', 'c', 3), watched('c', 2), watched('c', 3)],
+      [watched('b', 1, 'conflict'), watched('a', 2)],
+      [put('h1 4', 'c', LOST, { ifVersion: 1 }), watched('a', 2)],
       [put('h1 2', null, 2), deleted('x', 2), watched('b', 3), deleted('x', 4)],
       [watched('b', 2), watched('a', 3)],
       [put('h2 1', 'a', 1), watched('a', 1)],

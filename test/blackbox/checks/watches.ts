@@ -1,7 +1,7 @@
 /** Checks of the events that each host's watcher received, across all its connections. */
 import { all, type History, type Input, type Operation } from '../history.ts';
 import { type Check, contradiction, groups } from './check.ts';
-import { excerpt, filesOf } from './file-model.ts';
+import { excerpt, filesOf, type Write } from './file-model.ts';
 
 const streamOf = (op: Operation<'watch-event' | 'final-file'>): string =>
   `${op.host} ${op.input.address}`;
@@ -35,23 +35,40 @@ export const watchComplete: Check = function* (history) {
 /** Identifies an event's write. A deletion has no value, and a purge marker may have neither. */
 const writeOf = ({ value, writeId }: Input<'watch-event'>): string | undefined => value ?? writeId;
 
+/** Whether an event can be the winner of a tie, which a refused conditional write has stored again. */
+const mayBreakTie = (
+  { address, version, writeId }: Input<'watch-event'>,
+  earlier: readonly Input<'watch-event'>[],
+  writes: readonly Write[],
+): boolean =>
+  writeId === undefined &&
+  earlier.some(({ event }) => event === 'conflict') &&
+  writes.some((one) => one.address === address && one.ifVersion === version - 1);
+
 export const watchOnce: Check = function* (history) {
   const writes = filesOf(history).flatMap((file) => file.writes);
+  // A `writeId` is opaque, so it could belong to any deletion at the address.
+  const sourcesOf = ({ address, value }: Input<'watch-event'>): Write[] =>
+    writes.filter((one) => one.address === address && one.value === value);
+  const mayHaveCopies = (event: Input<'watch-event'>): boolean =>
+    sourcesOf(event).some((one) => one.mayHaveCopies);
   for (const events of streamsOf(history).values()) {
     const identified = events.filter(({ input }) => writeOf(input) !== undefined);
     for (const [first, ...repeats] of groups(identified, ({ input }) => writeOf(input))) {
       for (const repeat of repeats) {
-        const { address, value, version } = repeat.input;
+        const { value, version } = repeat.input;
         const earlier = events.slice(0, events.indexOf(repeat)).map(({ input }) => input);
         const highest = Math.max(...earlier.map((one) => one.version));
-        // Events do not show which of several versions with the highest number was the latest.
-        const becomesLatest =
-          version >= highest &&
-          earlier.some((one) => one.version === highest && writeOf(one) !== writeOf(repeat.input));
-        // A `writeId` is opaque, so it could belong to any deletion at the address.
-        const sources = writes.filter((one) => one.address === address && one.value === value);
-        if (sources.some((one) => one.mayHaveCopies) && becomesLatest) continue;
-        const attempts = sources.flatMap((one) => one.attempts);
+        // Events show neither which of several versions with the highest number was the latest, nor
+        // a copy that only gave the latest write a higher number.
+        const displacesOther = earlier.some(
+          (one) =>
+            writeOf(one) !== writeOf(repeat.input) &&
+            (one.version === highest || mayHaveCopies(one)),
+        );
+        if (mayHaveCopies(repeat.input) && version >= highest && displacesOther) continue;
+        if (mayBreakTie(repeat.input, earlier, writes)) continue;
+        const attempts = sourcesOf(repeat.input).flatMap((one) => one.attempts);
         yield contradiction(
           `the watcher saw ${value ?? 'a deletion'} twice`,
           first!,
