@@ -17,6 +17,7 @@ import { HostPool, type Slot } from './host-pool.ts';
 import {
   APPROVAL_FLOW,
   type Flow,
+  isUniform,
   LANE_LIMITS,
   type Lane,
   type LaneCall,
@@ -25,6 +26,7 @@ import {
 } from './lanes.ts';
 import { Liveness, type PollListener } from './liveness.ts';
 import type { HostLoad, Outcome } from './load-balancer.ts';
+import { OverdueAttempts, type Overtime } from './overdue-attempts.ts';
 import type { ReachabilityEvent } from './reachability.ts';
 import {
   type CallKind,
@@ -159,6 +161,7 @@ export interface DispatcherDeps {
 
 /**
  * A call's remaining time is divided among the hosts not yet tried, but each gets at least this.
+ * See overdue-attempts.ts for what happens afterwards.
  */
 export const MIN_ATTEMPT_MS = 250;
 /** Hosts without a connection are raced, so time is reserved for at most this many of them. */
@@ -197,6 +200,8 @@ interface Deadlines {
   end: number;
   /** When the timeout that the daemon was given ends. */
   readonly daemonEnd: number;
+  /** Aborts when an overdue attempt has ended the call. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export class Dispatcher {
@@ -262,7 +267,17 @@ export class Dispatcher {
    * call; BUSY if too many calls are queued; INTERRUPTED if the caller's signal aborts.
    */
   run<T>(call: AnyCall<T>): Promise<T> {
-    return this.#admit(call, (flow) => this.#rounds(call, flow));
+    return this.#admit(call, (flow) => {
+      // A sticky dispatcher must know which host has served it.
+      const mayHedge = isUniform(flow.lane) && flow.lane !== 'key' && !this.#options.isSticky;
+      if (!mayHedge || 'attempt' in call) return this.#rounds(call, flow);
+      const overdue = new OverdueAttempts<Attempt<T>>(
+        (one) =>
+          'value' in one ||
+          (one.error !== ALONE && this.#outcomeOf(call, one.error) === 'responded'),
+      );
+      return this.#rounds(call, flow, overdue).finally(() => overdue.end());
+    });
   }
 
   /**
@@ -309,12 +324,16 @@ export class Dispatcher {
     return this.#deps.anyHost ? daemonEnd : Number.POSITIVE_INFINITY;
   }
 
-  async #rounds<T>(call: AnyCall<T>, flow: Flow): Promise<T> {
+  async #rounds<T>(
+    call: AnyCall<T>,
+    flow: Flow,
+    overdue?: OverdueAttempts<Attempt<T>>,
+  ): Promise<T> {
     const { clock, report, anyHost, updateHosts } = this.#deps;
     anyHost?.check(call.method, call.path);
     const { retryAttempts = this.#options.retryAttempts } = call;
     const since = clock.now();
-    const deadlines = this.#deadlinesOf(call);
+    const deadlines = { ...this.#deadlinesOf(call), signal: overdue?.signal };
     const updating = updateHosts?.();
     // The update can wait for a hung host, and a lock would expire meanwhile.
     if (updating && flow.lane !== 'lease') await this.#waitFor(updating, call);
@@ -328,7 +347,8 @@ export class Dispatcher {
     for (let round = 0, retries = 0; ; round++) {
       const errors: BzzzError[] = [];
       const retryTimes: number[] = [];
-      const attempt = await this.#round(call, flow, deadlines, errors, retryTimes);
+      const last = await this.#round(call, flow, deadlines, errors, retryTimes, overdue);
+      const attempt = overdue?.result ?? last;
       failures.push(...errors);
       if ('value' in attempt) {
         this.#retryTokens = Math.min(RETRY_TOKENS.max, this.#retryTokens + RETRY_TOKENS.perCall);
@@ -340,7 +360,7 @@ export class Dispatcher {
         if (!isUnavailable(error) && error.code !== 'INTERRUPTED') report('responded');
         throw reported(error);
       }
-      if (attempt.allRefused && !report('refused')) break;
+      if (last.allRefused && !report('refused')) break;
       // Keep asking a lagging host, but leave each host enough time to respond. Otherwise the last
       // round would time out, and hide the cause.
       const isWaiting = isLagging(error);
@@ -355,10 +375,13 @@ export class Dispatcher {
       const haveAllAsked = retryTimes.length > 0 && retryTimes.length === errors.length;
       // Every host has asked for more time than the call has.
       if (haveAllAsked && inTime.length === 0) break;
-      if (isOverloaded(error) && !isRequeued && !this.#takeRetryToken()) break;
+      // The error can be another call's. A connection that failed has put no load on its host.
+      const wasRefused = isOverloaded(error) && errors.some(isOverloaded);
+      if (wasRefused && !isRequeued && !this.#takeRetryToken()) break;
       const latest = haveAllAsked ? Number.POSITIVE_INFINITY : clock.now() + MAX_SHARED_WAIT_MS;
       const retryAt = inTime.length > 0 ? Math.min(...inTime, latest) : undefined;
-      if (!(await this.#backOff(round + 1, retryAt, lastStart, call.signal))) break;
+      const signals = [call.signal, deadlines.signal];
+      if (!(await this.#backOff(round + 1, retryAt, lastStart, signals))) break;
     }
     // A cluster that is merely overloaded must not trip the circuit breaker.
     const isServing = isOverloaded(error) || this.#hasCompleted(since);
@@ -392,7 +415,7 @@ export class Dispatcher {
     round: number,
     retryAt: number | undefined,
     end: number,
-    signal?: AbortSignal,
+    signals: readonly (AbortSignal | undefined)[],
   ): Promise<boolean> {
     const { clock, jitter, closed } = this.#deps;
     const now = clock.now();
@@ -401,7 +424,7 @@ export class Dispatcher {
     // A round without enough time would time out, and hide the refusal.
     const until = Math.min((retryAt ?? now) + ms, end - MIN_ATTEMPT_MS);
     const over = new AbortController();
-    const stopListening = onAbort(() => over.abort(), signal, closed);
+    const stopListening = onAbort(() => over.abort(), ...signals, closed);
     await pause(clock, Math.max(ms, until - now), over.signal);
     stopListening();
     return true;
@@ -418,6 +441,7 @@ export class Dispatcher {
     deadlines: Deadlines,
     errors: BzzzError[],
     retryTimes: number[],
+    overdue: OverdueAttempts<Attempt<T>> | undefined,
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
     const { hosts, clock } = this.#deps;
     const { isSticky = false } = this.#options;
@@ -433,7 +457,7 @@ export class Dispatcher {
     /** Set while the call has left a queue without starting. */
     let queueError: BzzzError | undefined;
     const allRefused = (): boolean => isEveryHost && errors.every(isDialFailure);
-    for (let best = first; best !== undefined; best = pick()) {
+    for (let best = first; best !== undefined && !overdue?.result; best = pick()) {
       const { end } = deadlines;
       const expiry = this.#expiryOf(deadlines);
       const last = errors.at(-1);
@@ -445,7 +469,9 @@ export class Dispatcher {
       }
       const isRaced =
         left.size > 1 && hosts[best]?.isConnected === false && this.#races < MAX_RACES;
-      const winner = (isRaced && (await this.#race(call, flow, left, end))) || { value: best };
+      const winner = (isRaced && (await this.#race(call, flow, left, deadlines))) || {
+        value: best,
+      };
       if ('errors' in winner) {
         errors.push(...winner.errors);
         break;
@@ -479,14 +505,9 @@ export class Dispatcher {
       const startedAt = clock.now();
       const isHeldUp = (pollMs: number): boolean =>
         kind === 'sign' && left.size > 0 && this.#pool.isHeldUp(flow, index, startedAt, pollMs);
-      const attempt = await this.#attempt(
-        call,
-        index,
-        slot,
-        Math.min(leftMs, share),
-        isWatched,
-        isHeldUp,
-      );
+      const start = (overtime?: Overtime): Promise<Attempt<T>> =>
+        this.#attempt(call, index, slot, Math.min(leftMs, share), isWatched, isHeldUp, overtime);
+      const attempt: Attempt<T> = await (overdue?.run(start) ?? start());
       if ('value' in attempt) {
         this.#stayWith(index, first);
         return { ...attempt, allRefused: false };
@@ -542,7 +563,8 @@ export class Dispatcher {
     const since = clock.now();
     const { end, daemonEnd } = deadlines;
     const ms = (daemonEnd > since ? Math.min(daemonEnd, end) : end) - since;
-    const patience = { ms, isExtensible: isPatient, signals: [signal, closed], shouldMove };
+    const signals = [signal, closed, deadlines.signal];
+    const patience = { ms, isExtensible: isPatient, signals, shouldMove };
     const slot = await this.#pool.enter(flow, index, 'attempt' in call ? undefined : patience);
     if (isPatient && slot !== 'expired')
       deadlines.end += slot === 'moved' ? clock.now() - since : slot.waitedMs;
@@ -590,21 +612,23 @@ export class Dispatcher {
     call: Dispatched,
     flow: Flow,
     candidates: ReadonlySet<number>,
-    end: number,
+    { end, signal }: Deadlines,
   ): Promise<{ readonly value: number } | { readonly errors: readonly BzzzError[] } | undefined> {
     const { race, clock, closed } = this.#deps;
-    const track = (index: number, connecting: Promise<unknown>): Promise<void> =>
-      this.#pool.track(flow, index, connecting).catch((thrown: unknown) => {
-        this.#errors[index] = toBzzzError(thrown);
-        throw thrown;
+    const track = (index: number, connecting: Promise<unknown>): Promise<void> => {
+      const since = clock.now();
+      return this.#pool.track(flow, index, connecting).catch((thrown: unknown) => {
+        this.#errors[index] = this.#diagnose(index, toBzzzError(thrown), since);
+        throw this.#errors[index];
       });
+    };
     this.#races++;
     const winner = await race?.({
       candidates,
       pickBest: (among) => this.#pick(call, flow, among),
       current: this.#current,
       limitMs: end - clock.now(),
-      signals: [call.signal, closed],
+      signals: [call.signal, closed, signal],
       track,
     }).then(
       (value) => ({ value }),
@@ -618,6 +642,14 @@ export class Dispatcher {
     return winner;
   }
 
+  /** A host that completes other calls while a connection to it times out is busy, not unreachable. */
+  #diagnose(index: number, error: BzzzError, since: number): BzzzError {
+    const { hosts, clock } = this.#deps;
+    const isSlowDial = isDialFailure(error) && clock.now() - since >= SLOW_DIAL_MS;
+    const isWorking = (this.#liveness[index]?.completedAt ?? since) > since;
+    return isSlowDial && isWorking ? slowDialError(`${hosts[index]?.name}`, error) : error;
+  }
+
   /** Runs a call on one host, and releases its slot. */
   async #attempt<T>(
     call: AnyCall<T>,
@@ -626,10 +658,12 @@ export class Dispatcher {
     limitMs: number,
     isWatched = call.isLong,
     isHeldUp?: (pollMs: number) => boolean,
+    overtime?: Overtime,
   ): Promise<Attempt<T>> {
     const { hosts, clock, closed, defer } = this.#deps;
     const host = hosts[index];
-    if (host === undefined || host.isRemoved || closed.aborted || call.signal?.aborted) {
+    const signals = [call.signal, closed, overtime?.signal];
+    if (host === undefined || host.isRemoved || signals.some((one) => one?.aborted)) {
       slot.release();
       return { error: host?.isRemoved === true || !host ? noHostError(hosts) : interrupted() };
     }
@@ -643,14 +677,20 @@ export class Dispatcher {
       abortError ??= error;
       abort.abort(abortError);
     };
-    const stopListening = onAbort(() => end(interrupted()), call.signal, closed);
+    let timedOut: BzzzError | undefined;
+    const onTimeout = (error: BzzzError): void => {
+      timedOut = error;
+      if (overtime) overtime.begin(error);
+      else end(error);
+    };
+    const stopListening = onAbort(() => end(timedOut ?? interrupted()), ...signals);
     const since = clock.now();
     const timeout = attemptTimeout(
       clock,
       host.name,
       call,
       'attempt' in call ? undefined : limitMs,
-      end,
+      onTimeout,
     );
     let pollMs = 0;
     const onPoll: PollListener = (isAlive, tookMs) => {
@@ -687,8 +727,7 @@ export class Dispatcher {
         slot.release();
         return { error, isResent };
       }
-      const isSlowDial = isDialFailure(error) && clock.now() - since >= SLOW_DIAL_MS;
-      if (isSlowDial && liveness.completedAt > since) error = slowDialError(host.name, error);
+      error = this.#diagnose(index, error, since);
       // The host has refused only the second copy of the request.
       if (isResent && call.kind !== 'read' && (isHostError(error) || isOutdated(error)))
         error = error.withDetails({ sent: true });

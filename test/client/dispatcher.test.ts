@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
-import { Dispatcher } from '../../src/client/dispatcher.ts';
+import { Dispatcher, type HostRace } from '../../src/client/dispatcher.ts';
 import { MockHost } from '../../src/client/mock.ts';
 import type { ReachabilityEvent } from '../../src/client/reachability.ts';
 import { ANY_HOST, type CallKind, UNTIL_HOLDERS } from '../../src/client/retry-policy.ts';
@@ -56,6 +56,33 @@ it('reports an unknown outcome and the key if a retry of a write is refused', as
   }
   const again = bzzz.put(address, 'x', { ifVersion: 0, request: String(error.details.request) });
   expect(await during(again)).toMatchObject({ version: 1 });
+});
+
+it('repeats a race of connections for as long as the hosts complete other calls', async () => {
+  const clock = testClock();
+  const hosts = ['h1', 'h2'].map((name) =>
+    Object.assign(new TestHost(name, new MockHost(clock)), { isConnected: false }),
+  );
+  const seen: ReachabilityEvent[] = [];
+  let races = 0;
+  const race = async ({ candidates, track }: HostRace): Promise<number> => {
+    if (++races > 5) return 0;
+    const dial = () => new Promise((_, fail) => clock.after(2_000, () => fail(UNREACHABLE)));
+    return Promise.any([...candidates].map((index) => track(index, dial()).then(() => index)));
+  };
+  const report = (event: ReachabilityEvent): boolean => seen.push(event) > 0;
+  const deps = { hosts, clock, race, report, closed: new AbortController().signal };
+  const calls = new Dispatcher({ retryAttempts: 0 }, { ...deps, jitter: () => 0 });
+  const read = async (): Promise<string> => 'ok';
+  const call = { kind: 'read', method: 'GET', path: '/livez', timeoutMs: 60_000, read } as const;
+  const outcome = calls.run(call).catch((error: BzzzError) => error.code);
+  for (let step = 0; step < 40; step++) {
+    await setImmediate();
+    clock.advance(500);
+    await calls.runOn(1, call);
+  }
+  expect([await outcome, races]).toEqual(['ok', 6]);
+  expect(new Set(seen)).toEqual(new Set(['responded']));
 });
 
 const PAGE = 'ucxl://shared:notes@lab:t/page';

@@ -453,6 +453,48 @@ describe('hosts that refuse calls as BUSY', () => {
   });
 });
 
+describe.each(['put', 'get'] as const)('%s on five busy hosts', (kind) => {
+  function busy(...delaysMs: number[]) {
+    const world = cluster(undefined, 5);
+    // The delays apply in the order in which the call tries the hosts.
+    for (const host of world.hosts) host.delayMs = () => delaysMs.shift() ?? NEVER;
+    world.start(world.calls[kind]({ timeoutMs: 10_000 }));
+    return world;
+  }
+
+  it('succeeds if the first host needs more than its share of the timeout', async () => {
+    const { hosts, pass, ended } = busy(3_000, 3_000, 3_000, 3_000, 3_000);
+    await pass(3_100);
+    expect(ended).toMatchObject([{ code: 'ok' }]);
+    expect([sum(hosts, 'requests'), sum(hosts, 'open')]).toEqual([2, 0]);
+  });
+
+  it('ends with a late refusal that every host would give', async () => {
+    const { hosts, pass, ended } = busy(3_000, 3_000, 3_000, 3_000, 3_000);
+    for (const host of hosts) host.refuse = () => new BzzzError('GONE', 'deleted');
+    await pass(3_100);
+    expect(ended).toMatchObject([{ code: 'GONE' }]);
+  });
+
+  it('does not end with a late failure of one host', async () => {
+    const { hosts, pass, ended } = busy(3_000, 1_500);
+    for (const host of hosts)
+      host.refuse = () =>
+        sum(hosts, 'requests') === 1 ? new BzzzError('NO_QUORUM', 'cut off') : undefined;
+    await pass(3_600);
+    expect(ended).toMatchObject([{ code: 'ok' }]);
+  });
+
+  it.each([
+    ['another host responds', [NEVER, NEVER, 0], 4_100, 'ok'],
+    ['its time is up', [], 10_100, 'TIMEOUT'],
+  ])('closes its overdue requests when %s', async (_, delaysMs, ms, code) => {
+    const { hosts, pass, ended } = busy(...delaysMs);
+    await pass(ms);
+    expect([ended, sum(hosts, 'open')]).toMatchObject([[{ code }], 0]);
+  });
+});
+
 describe('one slow host of three', () => {
   describe.each([
     ['takes 300 ms longer', () => 300],
