@@ -8,7 +8,7 @@ import { contentPin } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { openStore } from '../../../src/storage/store.ts';
-import { parseSeries } from '../../../src/ucxl/parse.ts';
+import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
 import { ContentStore } from '../../../src/ucxl/versions/store/content-store.ts';
 import { MAX_PUSH_VERSIONS } from '../../../src/ucxl/versions/sync/pusher.ts';
 import {
@@ -17,8 +17,9 @@ import {
   encodePush,
   TOPICS,
 } from '../../../src/ucxl/versions/sync/wire.ts';
+import { reserveWith } from '../../support/small-disk.ts';
 import { memoryKeyValue } from '../../support/world.ts';
-import { PAGE, putText, type TestHost, TestLan } from './support.ts';
+import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
 const pinOf = (text: string): string => contentPin(utf8Bytes(text));
 const nextTurn = (): Promise<void> => new Promise((done) => setImmediate(done));
@@ -44,20 +45,54 @@ async function expectUsage({ kv, contents }: TestHost, bytes: number): Promise<v
   expect([contents.usage.bytes, reopened.usage.bytes]).toEqual([bytes, bytes]);
 }
 
-it('stores the concurrent writes of several hosts without a scan inside a commit', async () => {
-  const lan = new TestLan();
-  const disk = memoryKeyValue();
-  const entries = vi.fn(disk.entries);
-  const host = await lan.add('a', { kv: { ...disk, entries } });
-  const authors = [await lan.add('b'), await lan.add('c'), await lan.add('d')];
-  lan.cut = () => true;
-  const versions = [];
-  for (const author of authors)
-    for (const n of times(3)) versions.push((await putText(author, `${author.name} ${n}`)).version);
-  entries.mockClear();
-  const admissions = await host.store.add(versions);
-  expect(admissions).toEqual(versions.map(() => ({ state: 'added' })));
-  expect(entries).not.toHaveBeenCalled();
+// Each scan or system call holds up all writes on the host for a turn of the event loop.
+describe('a commit does not wait', () => {
+  async function withScans() {
+    const lan = new TestLan();
+    const disk = memoryKeyValue();
+    const entries = vi.fn(disk.entries);
+    return { lan, entries, host: await lan.add('a', { kv: { ...disk, entries } }) };
+  }
+
+  it('for a scan if several hosts have written concurrently', async () => {
+    const { lan, host, entries } = await withScans();
+    const authors = [await lan.add('b'), await lan.add('c'), await lan.add('d')];
+    lan.cut = () => true;
+    const versions = [];
+    for (const author of authors)
+      for (const n of times(3)) versions.push((await putText(author, `${n}`)).version);
+    entries.mockClear();
+    expect(await host.store.add(versions)).toEqual(versions.map(() => ({ state: 'added' })));
+    expect(entries).not.toHaveBeenCalled();
+  });
+
+  it('for a scan if a version with a shared content arrives again', async () => {
+    const { host, entries } = await withScans();
+    await putText(host, 'shared', { at: `${PAGE}/kept`, keep: 1 });
+    const { version } = await putText(host, 'shared');
+    expect(host.store.hasFloors).toBe(true);
+    entries.mockClear();
+    expect(await host.store.add([version])).toEqual([{ state: 'known' }]);
+    await host.contents.put([utf8Bytes('shared')], new Map([[pinOf('shared'), version.author]]));
+    expect(entries).not.toHaveBeenCalled();
+  });
+
+  it('while the host makes room for a purge', async () => {
+    const lan = new TestLan();
+    const reserve = reserveWith(async () => 2 ** 40);
+    await reserve.maintain();
+    const [host, purger] = [await lan.add('a', { reserve }), await lan.add('b')];
+    await putText(purger, 'secret');
+    await lan.syncAll();
+    const room = Promise.withResolvers<void>();
+    const prepare = vi.spyOn(reserve, 'prepareDeletion').mockReturnValue(room.promise);
+    const purging = versionsOf(lan, purger).purge(parseConcrete(PAGE), {});
+    await vi.waitUntil(() => prepare.mock.calls.length > 0);
+    await putText(host, 'other', { at: `${PAGE}/other` });
+    expect(await host.store.latest(parseSeries(PAGE))).toMatchObject({ seq: 1 });
+    room.resolve();
+    expect(await lan.runUntilSettled(purging)).toMatchObject({ purged: 1 });
+  });
 });
 
 it('with 16 writes in flight, each host makes at most 0.25 fsyncs per write', async () => {

@@ -58,7 +58,7 @@ import {
 
 export interface PurgesDeps extends HistoryDeps {
   readonly store: VersionStore;
-  readonly contents: Pick<ContentStore, 'refuse'>;
+  readonly contents: Pick<ContentStore, 'refuse' | 'has'>;
 }
 
 /** A content that is waiting for erasure. */
@@ -152,11 +152,15 @@ export class Purges {
     const purges = new Purges(deps);
     await purges.#load();
     deps.store.onAdded((version, n) => purges.#onAdded(version, n));
-    const { store } = deps;
+    const { store, contents } = deps;
     // A fetch can end after its version was deleted, and no later purge would find that content.
+    // This runs inside commits, so a content that is already stored must not cost a scan.
     const isUnused = async (pin: string): Promise<boolean> =>
-      store.hasFloors && store.isIndexed && !(await store.isReferenced(pin));
-    deps.contents.refuse(async (pin) => (await purges.isRevoked(pin)) || isUnused(pin));
+      store.hasFloors &&
+      store.isIndexed &&
+      !(await contents.has(pin)) &&
+      !(await store.isReferenced(pin));
+    contents.refuse(async (pin) => (await purges.isRevoked(pin)) || isUnused(pin));
     return purges;
   }
 

@@ -444,16 +444,22 @@ export class VersionStore {
       if ((version.isPurge || version.isCompaction) && this.#isAuthorized(version))
         this.gate.noteMarker(version);
     }
+    const writes: PendingWrite[] = [];
     const added = versions.map((version): AddResult | Promise<AddResult> => {
       const content = version.pin === null ? undefined : contents?.get(version.pin);
       const { refusal, isContentDeclined, refund } = this.gate.admit(version, content, demand);
       if (refusal !== undefined) return { state: 'refused', reason: refusal };
       const { promise, resolve: done, reject: failed } = Promise.withResolvers<AddResult>();
       const origin = originOf(version);
-      this.#pending.push({ version, origin, content, isContentDeclined, done, failed });
+      writes.push({ version, origin, content, isContentDeclined, done, failed });
       if (refund) promise.then(({ state }) => state === 'added' || refund(), refund);
       return promise;
     });
+    const { reserve } = this.#deps;
+    // This takes many system calls, which must not hold up the commits of other writes.
+    if (reserve && writes.some(({ version }) => this.gate.isForPurge(version)))
+      await reserve.prepareDeletion();
+    for (const write of writes) this.#pending.push(write);
     void this.#write();
     return Promise.all(added);
   }
@@ -522,13 +528,11 @@ export class VersionStore {
   async #write(): Promise<void> {
     if (this.#isWriting) return;
     this.#isWriting = true;
-    const { contents, nextTurn, reserve } = this.#deps;
+    const { contents, nextTurn } = this.#deps;
     while (this.#pending.length > 0) {
       // Let the other requests of this iteration of the event loop join the group.
       await nextTurn();
       const group = this.#pending.splice(0, BATCH_SIZE);
-      if (reserve && group.some(({ version }) => this.gate.isForPurge(version)))
-        await reserve.prepareDeletion();
       try {
         this.#transaction = contents.transaction((batch, commit) =>
           this.#addGroup(group, batch, commit),
