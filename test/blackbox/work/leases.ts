@@ -147,7 +147,8 @@ export const locks: Workload = async () => async (round) => {
  * @returns whether that lock was taken over.
  */
 async function liveAndDie(round: Round, laptop: Host, turns: number): Promise<boolean> {
-  const child = spawnWithLibrary(laptop, 'lock-process.ts');
+  // After an upgrade, the laptop still has the old release, whose library may have no locks.
+  const child = spawnWithLibrary(laptop, 'lock-process.ts', { build: round.anyHost().build });
   await once(child, 'message');
   async function hold({ address, ...order }: LockOrder): Promise<boolean> {
     child.send({ address: LOCKS + address, ...order });
