@@ -20,7 +20,7 @@ it.for(['three', 'five', 'hardened', 'upgrade'])(
 );
 
 describe('while its hosts change', () => {
-  it.concurrent.for(['resize --rounds 3', 'replace', 'replace-lost'])(
+  it.for(['resize --rounds 3', 'replace', 'replace-lost'])(
     "the cluster '%s' keeps its data and the manual's promises",
     { timeout },
     async (options, { expect, signal }) => {
