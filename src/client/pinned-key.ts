@@ -36,6 +36,8 @@ export interface LookupOptions extends Pick<PinOptions, 'isUse'> {
   readonly mayFallBack?: boolean | undefined;
   /** How long to wait for the witnesses. @default the client's timeout */
   readonly timeoutMs?: number | undefined;
+  /** The timeout of the request that needs the key. A lookup that must be repeated gets it. */
+  readonly requestMs?: number | undefined;
 }
 
 const lookups = new WeakMap<LoginState, SingleFlight<string, PinnedKey>>();
@@ -121,7 +123,7 @@ async function lookUp(
 async function readView(
   client: HostClient,
   name: string,
-  { mayFallBack, isUse, timeoutMs }: LookupOptions,
+  { mayFallBack, isUse, timeoutMs, requestMs }: LookupOptions,
 ): Promise<{ readonly view: Key; readonly isConfirmed: boolean }> {
   const read = (host: HostClient) => readKey(host, { path: { name }, timeoutMs });
   const { login } = client;
@@ -138,15 +140,15 @@ async function readView(
   const { responses, isConfirmed } = await bestEffortRead(client, read, factOf).catch(
     async (thrown: unknown) => {
       const error = toBzzzError(thrown);
-      // The witnesses may have had less time than the client's timeout.
+      // The witnesses may have had less time than the request.
       if (!isUnavailable(error) && error.code !== 'TIMEOUT') throw thrown;
-      const view = await readKey(client, { path: { name } });
+      const view = await readKey(client, { path: { name }, timeoutMs: requestMs });
       return { responses: [view] as const, isConfirmed: false };
     },
   );
   // A single host could report a key of its own, and then sign with it.
   if (!isConfirmed && isUse && login && !mayTrustOne(login) && !hasPublicKey(login, name))
-    return readView(client, name, { isUse });
+    return readView(client, name, { isUse, timeoutMs: requestMs });
   if (responses.length > 1) {
     throw new BzzzError('CONFLICT', `the hosts report different keys for ${name}`, {
       why: 'one of them is outdated or compromised, and no other host confirms either',

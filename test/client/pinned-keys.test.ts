@@ -204,6 +204,16 @@ it('signs if every witness is too slow for the first lookup', async () => {
   expect(uses).toHaveLength(1);
 });
 
+it.each(['sign', 'decrypt'] as const)('gives a slow lookup the timeout of `%s`', async (use) => {
+  const { hosts, library } = await setUp();
+  for (const host of hosts) {
+    const { serve } = host;
+    host.serve = (request, response) => sleep(300).then(() => serve(request, response));
+  }
+  const used = library({ timeoutMs: 100 })[use]('k', CIPHERTEXT, { timeoutMs: 30_000 });
+  await expect(used).rejects.toMatchObject(USED);
+});
+
 it('uses the pinned key if the hosts have two with its name', async () => {
   const { hosts, library, uses, bzzz } = await setUp();
   await library().key('k');

@@ -134,7 +134,7 @@ export class ClusterClient extends Client {
     };
     const mayFallBack = !requireQuorum && !isChecked(declared);
     return sendKeyRequest(client, declared, values, (request) =>
-      withPinnedKey(client, declared, request, send, { mayFallBack }),
+      withPinnedKey(client, declared, request, send, { mayFallBack, requestMs: input?.timeoutMs }),
     ) as Promise<Routes[R]['result']>;
   }
 
@@ -152,7 +152,7 @@ export class ClusterClient extends Client {
       'POST /v1/sign',
       { query: { key }, signal },
       ({ query }, pinned) => this.signWithKey(query.key, message, options, pinned),
-      { mayFallBack: !requireQuorum },
+      { mayFallBack: !requireQuorum, requestMs: options.timeoutMs },
     );
   }
 
