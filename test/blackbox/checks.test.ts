@@ -433,6 +433,14 @@ const EXAMPLES: Readonly<Record<string, Examples>> = {
     bad: [
       [deleted('x', 2), deleted('x', 2)],
       [put('h1 2', 'c', 2), put('h2 2', 'c', 3), watched('c', 2), watched('c', 3)],
+      [
+        ...[put('h2 1', 'a', 1), put('h1 2', 'c', 2), put('h2 2', 'c', 2)],
+        ...[watched('c', 2), watched('c', 2)],
+      ],
+      [
+        ...[watched('b', 1, 'conflict'), put('h1 4', 'c', LOST, { ifVersion: 1 })],
+        ...[watched('a', 2), watched('a', 2)],
+      ],
       [watched('b', 1, 'conflict'), watched('a', 2)],
       [put('h1 4', 'c', LOST, { ifVersion: 1 }), watched('a', 2)],
       [put('h1 2', null, 2), deleted('x', 2), watched('b', 3), deleted('x', 4)],

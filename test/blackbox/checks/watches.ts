@@ -59,15 +59,16 @@ export const watchOnce: Check = function* (history) {
         const { value, version } = repeat.input;
         const earlier = events.slice(0, events.indexOf(repeat)).map(({ input }) => input);
         const highest = Math.max(...earlier.map((one) => one.version));
+        const own = earlier.findLast((one) => writeOf(one) === writeOf(repeat.input))!;
         // Events show neither which of several versions with the highest number was the latest, nor
-        // a copy that only gave the latest write a higher number.
+        // a copy that only gave the latest write a higher number. This write has then lost to it.
         const displacesOther = earlier.some(
           (one) =>
             writeOf(one) !== writeOf(repeat.input) &&
-            (one.version === highest || mayHaveCopies(one)),
+            (one.version === highest || (own.event === 'conflict' && mayHaveCopies(one))),
         );
         if (mayHaveCopies(repeat.input) && version >= highest && displacesOther) continue;
-        if (mayBreakTie(repeat.input, earlier, writes)) continue;
+        if (version > own.version && mayBreakTie(repeat.input, earlier, writes)) continue;
         const attempts = sourcesOf(repeat.input).flatMap((one) => one.attempts);
         yield contradiction(
           `the watcher saw ${value ?? 'a deletion'} twice`,
