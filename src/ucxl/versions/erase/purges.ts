@@ -154,7 +154,7 @@ export class Purges {
     deps.store.onAdded((version, n) => purges.#onAdded(version, n));
     const { store, contents } = deps;
     // A fetch can end after its version was deleted, and no later purge would find that content.
-    // This runs inside commits, so a content that is already stored must not cost a scan.
+    // This runs inside commits, so a small content that is already stored must not cost a scan.
     const isUnused = async (pin: string): Promise<boolean> =>
       store.hasFloors &&
       store.isIndexed &&

@@ -66,6 +66,8 @@ export interface AdmissionContext {
   /** The caller stores the totals with the batch. */
   addToTotals(change: Totals): void;
   readonly histories: HistoryChanges;
+  /** Whether the histories include all stored versions. See legacy.ts. */
+  readonly isIndexed: boolean;
   /** Whether a peer has reported that it dropped a version. */
   isInGap(id: VersionId): boolean;
   /** The floor that came with such reports for an address. */
@@ -287,7 +289,7 @@ class Insertion {
   ): Promise<Admission> {
     const batch = this.#batch;
     const version = this.#version;
-    const forked = await this.#findFork();
+    const forked = await this.#findFork(latest);
     await this.#context.histories.add(version, n);
     const offset = encode(n);
     batch.put(rowKeys.ranked(this.#sid, version), offset);
@@ -351,11 +353,15 @@ class Insertion {
    * numbers each new version above all versions that it has. It equivocates only if it makes an
    * unconditional write while the voters are still completing its interrupted conditional one.
    */
-  async #findFork(): Promise<Version | undefined> {
+  async #findFork(latest: LatestRow | undefined): Promise<Version | undefined> {
     const { at, author, seq } = this.#version;
     // A scan holds up every write on this host for a turn of the event loop. Concurrent writes must not
     // need one, because the slower a host is, the more of them it gets.
-    if (!reaches((await this.#context.histories.of(at)).seen, this.#version)) return undefined;
+    const { histories, isIndexed } = this.#context;
+    const mayFork = isIndexed
+      ? reaches((await histories.of(at)).seen, this.#version)
+      : seq <= (latest?.seq ?? 0);
+    if (!mayFork) return undefined;
     for await (const [, row] of this.#batch.entries(rowKeys.ofSeq(this.#sid, seq))) {
       const other = await this.#context.versionAt(row);
       if (other.author === author) return other;

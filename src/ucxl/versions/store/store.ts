@@ -429,7 +429,7 @@ export class VersionStore {
   }
 
   /**
-   * Adds versions. Parents must precede their children.
+   * Adds versions. Parents must precede their children. Concurrent calls may commit in any order.
    * @param contents small contents by pin. Each is stored only if its version is. If it exceeds the
    * quota, a version of the origin `own` is refused, and any other is stored without it.
    * @throws DISK_FAILED, in which case they may still appear later.
@@ -495,6 +495,7 @@ export class VersionStore {
     return {
       mayWrite,
       histories,
+      isIndexed: this.isIndexed,
       addToTotals,
       version: async (id) => built?.get(id) ?? this.#recent.get(id) ?? this.#parent(id, batch),
       versionAt: (row) => this.#versionAt(readNumber(row), batch),
