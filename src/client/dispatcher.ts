@@ -200,7 +200,7 @@ interface Deadlines {
   end: number;
   /** When the timeout that the daemon was given ends. */
   readonly daemonEnd: number;
-  /** Aborts when an overdue attempt has ended the call. */
+  /** Aborts when the call has ended, as through an overdue attempt. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -329,7 +329,7 @@ export class Dispatcher {
     flow: Flow,
     overdue?: OverdueAttempts<Attempt<T>>,
   ): Promise<T> {
-    const { clock, report, anyHost, updateHosts } = this.#deps;
+    const { clock, closed, report, anyHost, updateHosts } = this.#deps;
     anyHost?.check(call.method, call.path);
     const { retryAttempts = this.#options.retryAttempts } = call;
     const since = clock.now();
@@ -337,7 +337,7 @@ export class Dispatcher {
     const updating = updateHosts?.();
     // The update can wait for a hung host, and a lock would expire meanwhile.
     if (updating && flow.lane !== 'lease') await this.#waitFor(updating, call);
-    let error: BzzzError;
+    let attempt: Attempt<T>;
     const failures: BzzzError[] = [];
     const reported = (last: BzzzError): BzzzError => {
       if (call.kind === 'write') return chooseWriteError(last, failures);
@@ -348,18 +348,10 @@ export class Dispatcher {
       const errors: BzzzError[] = [];
       const retryTimes: number[] = [];
       const last = await this.#round(call, flow, deadlines, errors, retryTimes, overdue);
-      const attempt = overdue?.result ?? last;
       failures.push(...errors);
-      if ('value' in attempt) {
-        this.#retryTokens = Math.min(RETRY_TOKENS.max, this.#retryTokens + RETRY_TOKENS.perCall);
-        report('responded');
-        return attempt.value;
-      }
-      error = attempt.error;
-      if (!shouldFailOver(call.kind, error)) {
-        if (!isUnavailable(error) && error.code !== 'INTERRUPTED') report('responded');
-        throw reported(error);
-      }
+      attempt = overdue?.result ?? last;
+      if ('value' in attempt || !shouldFailOver(call.kind, attempt.error)) break;
+      const { error } = attempt;
       if (last.allRefused && !report('refused')) break;
       // Keep asking a lagging host, but leave each host enough time to respond. Otherwise the last
       // round would time out, and hide the cause.
@@ -375,7 +367,7 @@ export class Dispatcher {
       const haveAllAsked = retryTimes.length > 0 && retryTimes.length === errors.length;
       // Every host has asked for more time than the call has.
       if (haveAllAsked && inTime.length === 0) break;
-      // The error can be another call's. A connection that failed has put no load on its host.
+      // `#errorOf` may have chosen another call's BUSY. A failed connection puts no load on a host.
       const wasRefused = isOverloaded(error) && errors.some(isOverloaded);
       if (wasRefused && !isRequeued && !this.#takeRetryToken()) break;
       const latest = haveAllAsked ? Number.POSITIVE_INFINITY : clock.now() + MAX_SHARED_WAIT_MS;
@@ -383,9 +375,22 @@ export class Dispatcher {
       const signals = [call.signal, deadlines.signal];
       if (!(await this.#backOff(round + 1, retryAt, lastStart, signals))) break;
     }
-    // A cluster that is merely overloaded must not trip the circuit breaker.
-    const isServing = isOverloaded(error) || this.#hasCompleted(since);
-    if (isUnavailable(error) && !isServing) report('failed');
+    if (overdue && !overdue.isFinal(attempt)) {
+      await overdue.settle(clock, deadlines.end);
+      const isAborted = closed.aborted || call.signal?.aborted;
+      attempt = overdue.result ?? (isAborted ? { error: interrupted() } : attempt);
+    }
+    if ('value' in attempt) {
+      this.#retryTokens = Math.min(RETRY_TOKENS.max, this.#retryTokens + RETRY_TOKENS.perCall);
+      report('responded');
+      return attempt.value;
+    }
+    const { error } = attempt;
+    if (shouldFailOver(call.kind, error)) {
+      // A cluster that is merely overloaded must not trip the circuit breaker.
+      const isServing = isOverloaded(error) || this.#hasCompleted(since);
+      if (isUnavailable(error) && !isServing) report('failed');
+    } else if (!isUnavailable(error) && error.code !== 'INTERRUPTED') report('responded');
     throw reported(error);
   }
 

@@ -5,6 +5,7 @@
  * @module
  */
 import type { BzzzError } from '../base/errors.ts';
+import type { Clock } from '../base/ports.ts';
 
 /** What an attempt needs in order to stay open. */
 export interface Overtime {
@@ -18,12 +19,12 @@ export interface Overtime {
 export class OverdueAttempts<Result> {
   /** The first final result of an overdue attempt. */
   result: Result | undefined;
-  readonly #isFinal: (result: Result) => boolean;
+  readonly isFinal: (result: Result) => boolean;
   readonly #abort = new AbortController();
-  #hasAny = false;
+  readonly #overdue: Promise<unknown>[] = [];
 
   constructor(isFinal: (result: Result) => boolean) {
-    this.#isFinal = isFinal;
+    this.isFinal = isFinal;
   }
 
   /** The call must stop waiting for anything else when this aborts. */
@@ -37,20 +38,29 @@ export class OverdueAttempts<Result> {
       let isOverdue = false;
       const begin = (error: BzzzError): void => {
         isOverdue = true;
-        this.#hasAny = true;
+        this.#overdue.push(ended);
         resolve({ error });
       };
-      attempt({ signal: this.signal, begin }).then((result) => {
+      const ended = attempt({ signal: this.signal, begin }).then((result) => {
         if (!isOverdue) return resolve(result);
-        if (!this.#isFinal(result)) return;
+        if (!this.isFinal(result)) return;
         this.result ??= result;
         this.end();
       }, reject);
     });
   }
 
+  /** Waits for a final result, while any overdue attempt is open and `endMs` has not passed. */
+  async settle(clock: Clock, endMs: number): Promise<void> {
+    const leftMs = endMs - clock.now();
+    if (this.#overdue.length === 0 || leftMs <= 0) return;
+    const cancel = clock.after(leftMs, () => this.end());
+    await Promise.all(this.#overdue);
+    cancel();
+  }
+
   end(): void {
     // Aborting creates an exception, which most calls need not pay for.
-    if (this.#hasAny) this.#abort.abort();
+    if (this.#overdue.length > 0) this.#abort.abort();
   }
 }

@@ -77,7 +77,9 @@ export async function lookUpKey(
   for (let isOwn = false; ;) {
     try {
       const mode = [options.mayFallBack, options.isUse].map(Boolean);
-      return await running.run(`${mode} ${name}`, () => {
+      // Only requests whose timeouts are within a factor of two share a lookup.
+      const patience = Math.ceil(Math.log2(options.requestMs ?? 1));
+      return await running.run(`${mode} ${patience} ${name}`, () => {
         isOwn = true;
         return lookUp(client, login, name, options);
       });

@@ -476,6 +476,15 @@ describe.each(['put', 'get'] as const)('%s on five busy hosts', (kind) => {
     expect(ended).toMatchObject([{ code: 'GONE' }]);
   });
 
+  it('waits for a slow host although the others are cut off', async () => {
+    const { hosts, pass, ended } = busy(8_000, 0, 0, 0, 0);
+    for (const host of hosts)
+      host.refuse = () =>
+        sum(hosts, 'requests') > 1 ? new BzzzError('NO_QUORUM', 'cut off') : undefined;
+    await pass(8_100);
+    expect(ended).toMatchObject([{ code: 'ok' }]);
+  });
+
   it('does not end with a late failure of one host', async () => {
     const { hosts, pass, ended } = busy(3_000, 1_500);
     for (const host of hosts)
